@@ -116,7 +116,7 @@ fn the_config_of_an_etcd_machine_is_understood() {
         let kinds = ["new", "existing", "started"];
         let kind = kinds
             .into_iter()
-            .find(|kind| text.contains(&format!("kind={kind} ")));
+            .find(|kind| text.contains(&format!("kind={kind} peer=")));
         (config.revision, kind)
     };
     let (new, kind) = revision(&founding);
