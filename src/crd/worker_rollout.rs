@@ -89,6 +89,10 @@ pub struct WorkerPlan {
     #[schemars(length(max = 512))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub machines: Vec<PlannedWorker>,
+    /// Workers that are being reimaged, from the request for their release until they have joined again.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 512), inner(length(max = 63)))]
+    pub reimaging: Vec<String>,
     /// A worker that has not taken its change. No other one is touched before the plan is approved, or the spec changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]

@@ -17,7 +17,7 @@ use self::facts::target;
 pub use self::facts::{Facts, Worker, WorkerNode};
 pub use self::outcome::progress;
 use self::outcome::{Outcome, outcome};
-use self::plan::{class, failure, left, planned};
+use self::plan::{class, failure, left, planned, reimaging};
 use super::questions::approval;
 use crate::bounds::Bound;
 use crate::conditions::Cause;
@@ -168,9 +168,8 @@ fn begin(facts: &Facts, plan: WorkerPlan, mut changing: Vec<ChangingWorker>) -> 
     }
     let held = held.filter(|(phase, _)| changing.is_empty() || *phase == RolloutPhase::Failed);
     // Also after the last release, when no other worker is due.
-    let mut workers = facts.workers.iter();
-    let is_reimaging = facts.reimages() && workers.any(|worker| worker.release_requested);
-    let is_rolling = !changing.is_empty() || !released.is_empty() || is_reimaging;
+    let reimaging = reimaging(facts, &released);
+    let is_rolling = !changing.is_empty() || !reimaging.is_empty();
     if facts.strategy == RolloutStrategy::OnBoot && !is_rolling {
         return Decision::default();
     }
@@ -189,6 +188,7 @@ fn begin(facts: &Facts, plan: WorkerPlan, mut changing: Vec<ChangingWorker>) -> 
                 // Workers that have restarted are no longer in the list, but still count.
                 class: plan.class.max(class(facts, &machines)),
                 machines,
+                reimaging,
                 ..plan
             }
         }),

@@ -201,6 +201,12 @@ fn lacking(live: &Live) -> Vec<Cause> {
     let changing = live.rollout.iter().flat_map(|rollout| &rollout.machines);
     lacking.extend(changing.map(progress).map(Cause::from));
     lacking.extend(live.held.clone());
+    // The last workers of a rollout are not outdated any more once they have no Node.
+    let plan = live.rollout.as_ref().and_then(|one| one.plan.as_ref());
+    if let Some(plan) = plan.filter(|plan| lacking.is_empty() && !plan.reimaging.is_empty()) {
+        let names = plan.reimaging.join(", ");
+        lacking.push(Cause::from(format!("being reimaged: {names}")));
+    }
     lacking
 }
 

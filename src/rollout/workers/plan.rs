@@ -104,7 +104,9 @@ impl Facts {
             let mut left = before.machines.iter();
             let is_left = left.any(|planned| planned.name == worker.name);
             match is_new {
-                true => is_left && is_kept(worker, before),
+                true => {
+                    before.reimaging.contains(&worker.name) || (is_left && is_kept(worker, before))
+                }
                 false => !is_left,
             }
         };
@@ -167,6 +169,19 @@ pub(super) fn left(facts: &Facts, changing: &[ChangingWorker]) -> Vec<PlannedWor
         }
     });
     planned.collect()
+}
+
+/// The workers that are being reimaged, with those that are `released` now. A request is removed before its machine boots,
+/// so only the plan on record knows that a worker without a Node has yet to come back.
+pub(super) fn reimaging(facts: &Facts, released: &[String]) -> Vec<String> {
+    let before = facts.recorded.plan.as_ref();
+    let is_reimaged = |worker: &&Worker| {
+        let was = before.is_some_and(|plan| plan.reimaging.contains(&worker.name));
+        let is_requested = worker.release_requested || released.contains(&worker.name);
+        facts.reimages() && (is_requested || (was && worker.node.is_none()))
+    };
+    let workers = facts.workers.iter().filter(is_reimaged);
+    workers.map(|worker| worker.name.clone()).collect()
 }
 
 /// The most that this interrupts on a worker.

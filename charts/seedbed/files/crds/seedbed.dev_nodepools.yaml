@@ -990,6 +990,14 @@ spec:
                         x-kubernetes-list-map-keys:
                         - name
                         x-kubernetes-list-type: map
+                      reimaging:
+                        description: Workers that are being reimaged, from the request for their release until they have joined again.
+                        items:
+                          maxLength: 63
+                          type: string
+                        maxItems: 512
+                        type: array
+                        x-kubernetes-list-type: atomic
                       source:
                         description: Changes with the spec of the pool or of its ControlPlane, and with what they refer to.
                         maxLength: 16

@@ -33,8 +33,11 @@ fn an_approval_is_for_all_machines_until_the_last_one_is_back() {
         let name = facts.workers[turn].name.clone();
         assert_eq!(pass(&mut facts), (vec![name], RolloutPhase::Rolling));
         assert_eq!(pass(&mut facts), (none(), RolloutPhase::Rolling));
+        facts.workers[turn].release_requested = false;
+        let has_yet_to_boot = pass(&mut facts);
+        assert_eq!(has_yet_to_boot, (none(), RolloutPhase::Rolling));
         let back = &mut facts.workers[turn];
-        (back.node, back.change, back.release_requested) = (node, None, false);
+        (back.node, back.change) = (node, None);
     }
     assert_eq!(pass(&mut facts), (none(), RolloutPhase::Idle));
     assert_eq!(facts.recorded.plan, None);
@@ -84,6 +87,25 @@ fn a_release_that_somebody_cancels_is_not_requested_again_before_it_is_approved(
         facts.approved = facts.recorded.plan.clone().map(|plan| plan.hash);
     }
     assert_eq!(pass(&mut facts), released);
+}
+
+/// Pausing a pool changes its generation, and with it the plan.
+#[test]
+fn a_release_that_is_cancelled_while_the_spec_changes_is_not_requested_again() {
+    for passes in [1, 2] {
+        let mut facts = World::new(&minor(), 1).facts;
+        facts.strategy = RolloutStrategy::Reprovision;
+        let node = facts.workers[0].node;
+        for _ in 0..passes {
+            pass(&mut facts);
+        }
+        let cancelled = &mut facts.workers[0];
+        assert!(cancelled.release_requested);
+        (cancelled.node, cancelled.release_requested) = (node, false);
+        facts.source += " and later";
+        let asks = (Vec::new(), RolloutPhase::AwaitingApproval);
+        assert_eq!(pass(&mut facts), asks);
+    }
 }
 
 /// Until its network plugin runs, nobody has to help.
