@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use super::live::Live;
 use super::memory::Context;
 use super::observe::observe;
 use super::plan;
 use super::plan::rollout::{restarting, restarts};
-use super::probe::Live;
 use super::publish::Stored;
 use super::published::Published;
 use crate::controllers::error::Error;

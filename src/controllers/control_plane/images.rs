@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use super::live::Live;
 use super::memory::InOrder;
 use super::plan::rollout::step;
-use super::probe::Live;
 use super::published::Published;
 use crate::crd::RolloutStep;
 use crate::domain::NodeName;

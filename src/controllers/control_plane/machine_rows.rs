@@ -1,6 +1,6 @@
 //! The status row of each machine, and the revision that it runs. Pure.
 
-use super::probe::Live;
+use super::live::Live;
 use crate::bounds::Bound;
 use crate::crd::{EtcdCluster, MachineStatus, MemberSlot, RolloutStatus, RolloutStep};
 use crate::domain::{self, Machine, NodeName, untrusted};
@@ -37,7 +37,7 @@ pub fn row(
         node_ready: Some(node.is_some_and(|node| node.ready)),
         kubelet_version: node.map(|node| node.kubelet_version.clone()),
         message: awaited(machine, live).map(|text| untrusted(&text, Bound::RowMessage.limit())),
-        running_revision: running(&machine.name, live),
+        running_revision: running(&machine.name, live).filter(|runs| !runs.is_empty()),
         revision: live.revisions.get(machine.name.as_str()).cloned(),
         etcd_member_id: member_id(etcd, machine),
         ..MachineStatus::default()
@@ -54,7 +54,8 @@ pub fn why_held(machine: &NodeName, rollout: Option<&RolloutStatus>) -> String {
     message.unwrap_or_else(|| HELD.to_owned())
 }
 
-/// The revision that a machine runs, see [`KnownRevisions::running`].
+/// The revision that a machine runs, see [`KnownRevisions::running`]. Empty: an older one than is published, of which
+/// nobody knows the name.
 pub fn running(machine: &NodeName, live: &Live) -> Option<String> {
     let node = live.node(machine)?;
     let known = KnownRevisions {
@@ -62,6 +63,9 @@ pub fn running(machine: &NodeName, live: &Live) -> Option<String> {
         joined: node.revision(),
         before: live.ran.get(machine.as_str()).map(String::as_str),
     };
+    if live.old_disks.contains(machine) && known.joined == known.published {
+        return Some(String::new());
+    }
     let agent = live.answers.agents.get(machine);
     let runs = known.running(agent, has_told_all(machine, live));
     runs.map(str::to_owned)

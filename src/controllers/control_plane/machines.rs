@@ -5,8 +5,9 @@
 
 use jiff::Timestamp;
 
+use super::live::Live;
+use super::old_disks::with_older_certificate;
 use super::plan::upgrade::of_running_release;
-use super::probe::Live;
 use super::published::Published;
 use super::status::Next;
 use super::{act, agents, bring, drain, etcd, images, next_release, plan, probe, served};
@@ -50,6 +51,10 @@ pub async fn probe_machines(
         live.answers = context.memory.agents.answers(reported, now);
         let served = served::expiries(published, &live).await;
         live.answers.take_in(served);
+        if control_plane.etcd.external().is_some() {
+            let name = &control_plane.name;
+            live.old_disks = with_older_certificate(name, &found.expiries, &live.answers);
+        }
         live.images = images::pull(published, &live).await;
         live.left_behind = next_release::left_behind(published, &live).await;
         Ok::<_, Error>(live)

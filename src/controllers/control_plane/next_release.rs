@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use kube::Client;
 
+use super::live::Live;
 use super::memory::Context;
 use super::plan::upgrade;
-use super::probe::Live;
 use super::published::Published;
 use crate::bounds::Bound;
 use crate::crd::ControlPlane as ControlPlaneObject;

@@ -10,20 +10,19 @@ use futures::future::join_all;
 use kube::Client;
 use sha2::{Digest, Sha256};
 
+use super::live::{Live, ready};
 use super::memory::{Context, Trust};
 use super::published::Published;
 use super::{drain, leaders, leftovers};
 use crate::conditions::EventReason;
 use crate::controllers::error::{Error, Stop};
 use crate::controllers::kubelet_signer;
-use crate::controllers::machine_secrets::plan::Revisions;
 use crate::crd::ControlPlane as ControlPlaneObject;
 use crate::domain::{CaKeyPlacement, ControlPlane, KubeVersion, Machine, NodeName};
 use crate::kube_ext::call::CallError;
 use crate::kube_ext::events::EventSpec;
 use crate::manifests::signing_argument;
 use crate::objects::names;
-use crate::rollout::MachineAnswers;
 use crate::workload;
 use crate::workload::{Applied, Drained, NodeMarks, NodeView, Origin, Readiness, Resume};
 
@@ -32,68 +31,7 @@ const OBJECTS_PERIOD: Duration = Duration::from_secs(300);
 /// How long to keep the continue tokens of lists: API servers expire them after some minutes.
 const LIST_PERIOD: Duration = Duration::from_secs(300);
 
-/// What the machines have answered, and what they should run.
-#[derive(Debug, Default)]
-pub struct Live {
-    /// The published revision of each machine.
-    pub revisions: Revisions,
-    /// Readiness of the API server on each serving machine; `None`: nothing listens.
-    pub api_servers: BTreeMap<NodeName, Option<Readiness>>,
-    /// The oldest version that API servers report; `None`: one of them has reported none.
-    pub api_version: Option<KubeVersion>,
-    /// The Nodes of serving machines that have registered.
-    pub nodes: Vec<NodeView>,
-    /// An API server is ready, but did not give the Nodes in time.
-    pub nodes_unread: bool,
-    /// Machines to release whose Node is gone.
-    pub gone: Vec<NodeName>,
-    /// kubeadm's objects, and the labels and taints of Nodes, are in place.
-    pub objects_in_place: bool,
-    /// Reports of the agents, and the certificates that machines serve.
-    pub answers: MachineAnswers,
-    /// The revision that each machine was last seen to run, according to the status.
-    pub ran: BTreeMap<String, String>,
-    /// What the image pulls before a restart wait for; `None`: nothing, or no pull is due.
-    pub images: Option<String>,
-    /// What the next minor release would leave behind, such as kubelets that are too old for it, or why that is unknown; `None`:
-    /// nothing, or no release follows.
-    pub left_behind: Option<String>,
-    /// Components without a leader, checked only during a rollout; `None`: all have one.
-    pub leaderless: Option<String>,
-    /// Nodes of deleted pools that are being removed, with what each waits for.
-    pub leaving: Vec<String>,
-    /// What went wrong in the workload cluster, for people.
-    pub problems: Vec<String>,
-}
-
 impl Live {
-    /// The state before any machine was asked.
-    pub fn new(object: &ControlPlaneObject) -> Self {
-        let rows = object.status.iter().flat_map(|status| &status.machines);
-        let ran = rows.filter_map(|row| Some((row.name.clone(), row.running_revision.clone()?)));
-        Self {
-            ran: ran.collect(),
-            ..Self::default()
-        }
-    }
-
-    /// Whether any API server is ready.
-    pub fn any_ready(&self) -> bool {
-        let mut answers = self.api_servers.values();
-        answers.any(|answer| ready(answer.as_ref()))
-    }
-
-    /// Whether every API server is ready.
-    pub fn all_ready(&self) -> bool {
-        let mut answers = self.api_servers.values();
-        !self.api_servers.is_empty() && answers.all(|answer| ready(answer.as_ref()))
-    }
-
-    /// Whether this machine's API server is ready.
-    pub fn is_ready(&self, machine: &NodeName) -> bool {
-        ready(self.api_servers.get(machine).and_then(Option::as_ref))
-    }
-
     /// A client for the first API server that is ready.
     ///
     /// # Errors
@@ -109,15 +47,6 @@ impl Live {
         let client = workload::connect(&endpoint, ca, &trust.identity, fence, namespace);
         client.map_err(|error| error.to_string())
     }
-
-    /// The Node of a machine.
-    pub fn node(&self, machine: &NodeName) -> Option<&NodeView> {
-        self.nodes.iter().find(|node| node.name == machine.as_str())
-    }
-}
-
-fn ready(answer: Option<&Readiness>) -> bool {
-    answer.is_some_and(Readiness::is_ready)
 }
 
 /// Probes every serving machine at its own address, and updates the workload cluster through the first API server that is

@@ -16,10 +16,10 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
 
 use self::probe::probe;
+use super::live::Live;
 use super::observe::Observed;
 use super::plan::rollout::{restarting, restarts};
 use super::plan::upgrade::{record, with_published};
-use super::probe::Live;
 use super::publish::{Stored, leaving};
 use super::requeue::requeue;
 use super::status::{self, Next, Progress};

@@ -2,8 +2,8 @@
 
 use std::net::IpAddr;
 
+use super::live::Live;
 use super::memory::InOrder;
-use super::probe::Live;
 use super::published::Published;
 use crate::controllers::agent_status::told;
 use crate::controllers::served_certificates::{

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use kube::ResourceExt;
 
+use super::live::Live;
 use super::machine_rows::{awaited, is_in_use, row, why_held};
 use super::observe::Observed;
 use super::plan::upgrade::{api_server_version, record, status_version};
-use super::probe::Live;
 use super::up_to_date::up_to_date;
 use crate::conditions::{
     AGENTS_CONNECTED, AVAILABLE, CERTIFICATES_VALID, Conditions, ETCD_HEALTHY,

@@ -1,7 +1,7 @@
 //! Whether machines run what is published for them. Pure.
 
+use super::live::Live;
 use super::machine_rows::running;
-use super::probe::Live;
 use crate::conditions::{Cause, Conditions, Reason, State, UP_TO_DATE};
 use crate::controllers::agent_status;
 use crate::domain::{ControlPlane, Machine};

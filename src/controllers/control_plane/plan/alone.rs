@@ -4,7 +4,7 @@
 use jiff::{SignedDuration, Timestamp};
 
 use crate::conditions::AVAILABLE;
-use crate::controllers::control_plane::probe::Live;
+use crate::controllers::control_plane::live::Live;
 use crate::crd::{self, RolloutStrategy};
 use crate::machine::{MachinePod, RestartStep};
 use crate::resolve::control_plane::Resolved;

@@ -1,6 +1,6 @@
 //! What a machine's agent can change by restarting static pods and the kubelet, and what only a boot brings.
 
-use crate::controllers::control_plane::probe::Live;
+use crate::controllers::control_plane::live::Live;
 use crate::domain::{KubeVersion, NodeName};
 use crate::machine::{Account, KubeletChange, reported};
 use crate::objects::names;

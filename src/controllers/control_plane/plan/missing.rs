@@ -1,7 +1,7 @@
 //! Problems of machines that keep others from being changed. Pure.
 
+use crate::controllers::control_plane::live::Live;
 use crate::controllers::control_plane::machine_rows::awaited;
-use crate::controllers::control_plane::probe::Live;
 use crate::controllers::control_plane::status::lacking;
 use crate::crd::RolloutStrategy;
 use crate::domain::{ControlPlane, Machine};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::controllers::control_plane::probe::Live;
+use crate::controllers::control_plane::live::Live;
 use crate::crd::EtcdCluster;
 use crate::domain::{ControlPlane, Machine, NodeName};
 use crate::objects::ledger::{has_booted, is_healthy};

@@ -7,9 +7,9 @@ use kube::ResourceExt;
 
 use crate::bounds::Bound;
 use crate::conditions::Cause;
+use crate::controllers::control_plane::live::Live;
 use crate::controllers::control_plane::machine_rows::running;
 use crate::controllers::control_plane::observe::Observed;
-use crate::controllers::control_plane::probe::Live;
 use crate::crd::{self, EtcdCluster, PublishedVersions, RolloutStatus};
 use crate::domain::{ControlPlane, KubeVersion, Machine, Problem, ProblemReason, untrusted};
 use crate::machine::{Account, KubeletChange, MachinePod};

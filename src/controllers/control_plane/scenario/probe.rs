@@ -3,9 +3,9 @@
 use kube::ResourceExt;
 
 use crate::controllers::control_plane::drain::left_cordoned;
+use crate::controllers::control_plane::live::Live;
 use crate::controllers::control_plane::plan::leftovers::{Standing, Step, rests, step};
 use crate::controllers::control_plane::plan::upgrade::left_behind;
-use crate::controllers::control_plane::probe::Live;
 use crate::controllers::known_pools::ExistingPool;
 use crate::controllers::scenarios::world::World;
 use crate::crd::ControlPlane;

@@ -1,0 +1,84 @@
+//! What the machines of a control plane have answered. Pure; `probe` and `machines` ask them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::controllers::machine_secrets::plan::Revisions;
+use crate::crd::ControlPlane as ControlPlaneObject;
+use crate::domain::{KubeVersion, NodeName};
+use crate::rollout::MachineAnswers;
+use crate::workload::{NodeView, Readiness};
+
+/// What the machines have answered, and what they should run.
+#[derive(Debug, Default)]
+pub struct Live {
+    /// The published revision of each machine.
+    pub revisions: Revisions,
+    /// Readiness of the API server on each serving machine; `None`: nothing listens.
+    pub api_servers: BTreeMap<NodeName, Option<Readiness>>,
+    /// The oldest version that API servers report; `None`: one of them has reported none.
+    pub api_version: Option<KubeVersion>,
+    /// The Nodes of serving machines that have registered.
+    pub nodes: Vec<NodeView>,
+    /// An API server is ready, but did not give the Nodes in time.
+    pub nodes_unread: bool,
+    /// Machines to release whose Node is gone.
+    pub gone: Vec<NodeName>,
+    /// kubeadm's objects, and the labels and taints of Nodes, are in place.
+    pub objects_in_place: bool,
+    /// Reports of the agents, and the certificates that machines serve.
+    pub answers: MachineAnswers,
+    /// The revision that each machine was last seen to run, according to the status.
+    pub ran: BTreeMap<String, String>,
+    /// Machines that have not booted from what is published, whatever their Nodes say.
+    pub old_disks: BTreeSet<NodeName>,
+    /// What the image pulls before a restart wait for; `None`: nothing, or no pull is due.
+    pub images: Option<String>,
+    /// What the next minor release would leave behind, such as kubelets that are too old for it, or why that is unknown; `None`:
+    /// nothing, or no release follows.
+    pub left_behind: Option<String>,
+    /// Components without a leader, checked only during a rollout; `None`: all have one.
+    pub leaderless: Option<String>,
+    /// Nodes of deleted pools that are being removed, with what each waits for.
+    pub leaving: Vec<String>,
+    /// What went wrong in the workload cluster, for people.
+    pub problems: Vec<String>,
+}
+
+impl Live {
+    /// The state before any machine was asked.
+    pub fn new(object: &ControlPlaneObject) -> Self {
+        let rows = object.status.iter().flat_map(|status| &status.machines);
+        let ran = rows.filter_map(|row| Some((row.name.clone(), row.running_revision.clone()?)));
+        Self {
+            ran: ran.collect(),
+            ..Self::default()
+        }
+    }
+
+    /// Whether any API server is ready.
+    pub fn any_ready(&self) -> bool {
+        let mut answers = self.api_servers.values();
+        answers.any(|answer| ready(answer.as_ref()))
+    }
+
+    /// Whether every API server is ready.
+    pub fn all_ready(&self) -> bool {
+        let mut answers = self.api_servers.values();
+        !self.api_servers.is_empty() && answers.all(|answer| ready(answer.as_ref()))
+    }
+
+    /// Whether this machine's API server is ready.
+    pub fn is_ready(&self, machine: &NodeName) -> bool {
+        ready(self.api_servers.get(machine).and_then(Option::as_ref))
+    }
+
+    /// The Node of a machine.
+    pub fn node(&self, machine: &NodeName) -> Option<&NodeView> {
+        self.nodes.iter().find(|node| node.name == machine.as_str())
+    }
+}
+
+/// Whether an API server has answered that it is ready.
+pub fn ready(answer: Option<&Readiness>) -> bool {
+    answer.is_some_and(Readiness::is_ready)
+}
