@@ -26,5 +26,6 @@ soak: ## run the tests that take too long for every run: some hours
 
 bench: ## run the benchmarks of docs/benchmarks.md; ARGS=latency runs only that one
 	@tests/testbed/prerequisites.sh
-	cargo build --locked --release --bins --example testbed
+	build/release.sh
+	build/optimized.sh --example testbed
 	$${CARGO_TARGET_DIR:-target}/release/examples/testbed bench $(ARGS)

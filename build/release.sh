@@ -1,14 +1,12 @@
 #!/usr/bin/env bash
-# Builds the release. Used by the Dockerfile, `make build` and `make soak`.
+# Builds the release. Used by the Dockerfile, `make build`, `make bench` and `make soak`.
 # Usage: build/release.sh [FOLDER]   (FOLDER: where to create the root filesystem of the image)
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 max_bytes=$((30 * 1000 * 1000))
 
-# Keep paths of the build machine out of the binary: they are private, and differ between machines.
-export RUSTFLAGS="--remap-path-prefix=$PWD=/seedbed --remap-path-prefix=${CARGO_HOME:-$HOME/.cargo}=/cargo"
-cargo build --locked --release --bin seedbed
+build/optimized.sh --bin seedbed
 binary=${CARGO_TARGET_DIR:-target}/release/seedbed
 
 bytes=$(stat -c %s "$binary")

@@ -63,9 +63,7 @@ impl Operator {
     ) -> Result<Self> {
         // Its folder is beside that of the profile that tests are built with.
         let release = Path::new(env!("CARGO_BIN_EXE_seedbed")).with_file_name("../release/seedbed");
-        let release = release
-            .canonicalize()
-            .context("run cargo build --release --bin seedbed first")?;
+        let release = release.canonicalize().context("run make build first")?;
         let mut program = Command::new("sh");
         program
             .args(["-c", r#"echo $$ > "$0" && exec "$@""#])

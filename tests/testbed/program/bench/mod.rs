@@ -1,4 +1,4 @@
-//! Benchmarks: `make bench`, or `cargo run --release --example testbed -- bench`.
+//! Benchmarks: `make bench`.
 //!
 //! They compare the speed, cost and size of Seedbed with the goals of docs/benchmarks.md. They use the real program, a real
 //! seed and real machines in their own network namespaces, and measure only from outside: `/proc`, and the `/metrics` of
