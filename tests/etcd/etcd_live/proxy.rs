@@ -65,16 +65,16 @@ impl Proxy {
     }
 }
 
-/// A proxy in front of an API server that delays watch events. A reply follows its request, so what comes after both sides were
-/// quiet for [`QUIET`] is an event. kube-rs uses HTTP/1.1, so each watch has its own connection.
+/// A proxy in front of an API server that delays watch events. What comes more than [`REPLY_TIMEOUT`] after the last request
+/// of a connection is an event. kube-rs uses HTTP/1.1, so each watch has its own connection.
 pub struct Late {
     address: SocketAddr,
     held: Arc<AtomicU64>,
     task: tokio::task::JoinHandle<()>,
 }
 
-/// Longer than any reply takes.
-const QUIET: Duration = Duration::from_secs(2);
+/// How long the operator waits for a reply. With a shorter time, slow replies of a busy API server would count as events.
+pub const REPLY_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl Late {
     /// Listens in the network namespace of this thread.
@@ -118,13 +118,7 @@ async fn late(client: TcpStream, server: SocketAddr, by: Duration, held: &Atomic
     let server = TcpStream::connect(server).await?;
     let (mut from_client, mut to_client) = client.into_split();
     let (mut from_server, mut to_server) = server.into_split();
-    let last = std::sync::Mutex::new(Instant::now());
-    let touch = || {
-        let mut last = last
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner);
-        std::mem::replace(&mut *last, Instant::now()).elapsed()
-    };
+    let (asking, asked) = tokio::sync::watch::channel(Instant::now());
     let (queue, mut queued) = tokio::sync::mpsc::unbounded_channel::<(Instant, Vec<u8>)>();
     let there = async {
         let mut bytes = vec![0; BUFFER];
@@ -133,7 +127,7 @@ async fn late(client: TcpStream, server: SocketAddr, by: Duration, held: &Atomic
             if count == 0 {
                 return anyhow::Ok(());
             }
-            touch();
+            asking.send_replace(Instant::now());
             to_server.write_all(&bytes[..count]).await?;
         }
     };
@@ -144,7 +138,7 @@ async fn late(client: TcpStream, server: SocketAddr, by: Duration, held: &Atomic
             if count == 0 {
                 return anyhow::Ok(());
             }
-            let unasked = touch() > QUIET;
+            let unasked = asked.borrow().elapsed() > REPLY_TIMEOUT;
             held.fetch_add(u64::from(unasked), Ordering::SeqCst);
             let wait = if unasked { by } else { Duration::ZERO };
             queue.send((Instant::now() + wait, bytes[..count].to_vec()))?;

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use testbed::wait::until;
 
-use crate::etcd_live::proxy::Proxy;
+use crate::etcd_live::proxy::{Proxy, REPLY_TIMEOUT};
 use crate::etcd_live::trial::{SEED, Trial};
 
 /// Delay of replies: long enough to see a change in the member list before its reply arrives.
@@ -183,6 +184,13 @@ pub async fn watches_are_late(trial: &mut Trial<'_>) -> Result<String> {
     let stale = trial
         .start_operator_behind("late", Duration::from_secs(60))
         .await?;
+    // Only events of watches that are this old come late.
+    until("a first reconcile", async || {
+        ensure!(trial.operators[0].reconciles("EtcdCluster").await? > 0.0);
+        Ok(())
+    })
+    .await?;
+    trial.untouched(REPLY_TIMEOUT.as_secs()).await?;
     trial.power_off("m-3")?;
     trial.confirm_lost("m-3").await?;
     trial
