@@ -241,6 +241,7 @@ bounds! {
     HttpHeaders = 32 Items, "headers of a request to the health port, or to an agent", "rejected with status 431";
     HttpHeadBytes = 8_192 Bytes, "request line and headers of a request to the health port, or to an agent",
         "rejected with status 431";
+    ScrapesPerSecond = 50 Items, "requests for metrics that the operator answers per second", "they wait for their turn";
     ChangeBytes = 1_048_576 Bytes, "new files that the operator sends to an agent", "rejected with status 413";
     ManifestBytes = 16_777_216 Bytes, "a manifest for `seedbed render` or `seedbed diff`", "refused in words, unread";
     ManifestNodes = 262_144 Items, "nodes of all YAML documents in such a manifest", "refused in words";

@@ -322,6 +322,7 @@ fn try_with(bound: Bound, size: usize) -> Outcome {
         }
         Bound::HttpHeaders => answered(size, None),
         Bound::HttpHeadBytes => answered(0, Some(size)),
+        Bound::ScrapesPerSecond => crate::runtime::health::tests::are_scraped_in_a_second(size),
         Bound::ChangeBytes => run(crate::agent::tests::is_read(size)),
         Bound::ManifestBytes => crate::cli::manifest::is_read(&" ".repeat(size)),
         Bound::ManifestNodes => {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use axum::Router;
 use axum::extract::State;
@@ -11,10 +12,15 @@ use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use axum::routing::get;
 use tokio::net::TcpListener;
+use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use super::listen;
 use super::metrics::Metrics;
+use crate::bounds::Bound;
+
+/// Shortest time between two answers with metrics.
+const SCRAPE_PAUSE: Duration = Duration::from_millis(1000 / Bound::ScrapesPerSecond.limit() as u64);
 
 /// Why the health endpoints are not served.
 #[derive(Debug, thiserror::Error)]
@@ -103,11 +109,12 @@ pub async fn serve(
     metrics: Metrics,
     shutdown: CancellationToken,
 ) -> Result<(), HealthError> {
+    let scrapes = (metrics, Arc::new(Semaphore::new(1)));
     let app = Router::new()
         // Any answer proves liveness: a blocked executor gives none.
         .route("/healthz", get(|| async { "ok\n" }))
         .route("/readyz", get(readyz).with_state(readiness))
-        .route("/metrics", get(metrics_text).with_state(metrics));
+        .route("/metrics", get(metrics_text).with_state(scrapes));
     let served = listen::serve(listener, app, None, shutdown).await;
     served.map_err(HealthError::Serve)
 }
@@ -125,7 +132,13 @@ async fn readyz(State(readiness): State<Readiness>) -> (StatusCode, String) {
     (StatusCode::SERVICE_UNAVAILABLE, text)
 }
 
-async fn metrics_text(State(metrics): State<Metrics>) -> impl IntoResponse {
+/// Answers one request at a time, because encoding takes the CPU from reconciles, and any pod can ask. The pause comes first:
+/// a client that goes away would cut a later one short.
+async fn metrics_text(
+    State((metrics, turns)): State<(Metrics, Arc<Semaphore>)>,
+) -> impl IntoResponse {
+    let _turn = turns.acquire().await;
+    tokio::time::sleep(SCRAPE_PAUSE).await;
     let format = "application/openmetrics-text; version=1.0.0; charset=utf-8";
     ([(header::CONTENT_TYPE, format)], metrics.encode())
 }
@@ -180,6 +193,19 @@ pub(crate) mod tests {
         let mut answer = Vec::new();
         let _ = stream.read_to_end(&mut answer).await;
         assert!(!answer.starts_with(b"HTTP/1.1 200"));
+    }
+
+    /// Whether this many requests for metrics, sent at once, are answered within a second. For the tests of bounds.
+    pub fn are_scraped_in_a_second(requests: usize) -> bool {
+        let mut executor = tokio::runtime::Builder::new_current_thread();
+        let executor = executor.enable_time().start_paused(true).build().unwrap();
+        executor.block_on(async {
+            let scrapes = (Metrics::default(), Arc::new(Semaphore::new(1)));
+            let all = (0..requests).map(|_| metrics_text(State(scrapes.clone())));
+            let limit = Duration::from_secs(1) + SCRAPE_PAUSE / 2;
+            let answered = tokio::time::timeout(limit, futures::future::join_all(all));
+            answered.await.is_ok()
+        })
     }
 
     #[tokio::test(start_paused = true)]
