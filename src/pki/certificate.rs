@@ -115,6 +115,11 @@ impl Certificate {
         signed.flatten().unwrap_or_default()
     }
 
+    /// Whether `ca` signed this certificate, if it is known that the private half of `public_key` did.
+    pub(super) fn has_issuer(&self, ca: &Self, public_key: &[u8]) -> bool {
+        self.issuer == ca.subject && ca.public_key == public_key
+    }
+
     /// Whether the certificate matches `spec`, apart from signer and validity.
     pub(super) fn says(&self, spec: &CertSpec) -> bool {
         self.common_name == spec.subject.common_name

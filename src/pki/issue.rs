@@ -74,7 +74,7 @@ mod signer;
 pub use carry_out::{Issued, KeySettings, carry_out};
 pub use certify::certify;
 use pair::pair;
-use signer::Signer;
+use signer::{Draft, Signer};
 
 /// A new, self-signed CA.
 pub fn issue_ca(
@@ -90,7 +90,7 @@ pub fn issue_ca(
     params.subject_alt_names = vec![dns_name(name)?];
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.key_usages.push(KeyUsagePurpose::KeyCertSign);
-    pair(params, &key, |params| Ok(params.self_signed(&key)?.pem()))
+    pair(params, &key, &key, |params| Draft::own(&params, &key))
 }
 
 /// A new pair of keys for service-account tokens.
@@ -166,7 +166,9 @@ fn leaf_signed_by(
 ) -> Result<KeyPair, IssueError> {
     let key = generate(algorithm)?;
     let params = leaf_params(signer, spec, validity, now)?;
-    pair(params, &key, |params| signer.sign(params, &key))
+    pair(params, &key, &signer.key, |params| {
+        signer.draft(params, &key)
+    })
 }
 
 /// Parameters of a leaf, which is not valid before its CA.

@@ -7,6 +7,7 @@ mod authorities;
 mod bundle;
 mod data;
 mod encryption;
+mod fresh;
 mod kubeconfig;
 mod requests;
 mod secrets;
@@ -28,6 +29,7 @@ pub use self::data::{
     ca_data, encryption_data, machine_data, merge, requests_data, service_account_data,
 };
 pub use self::encryption::encryption_keys;
+pub use self::fresh::FreshLeaf;
 pub use self::kubeconfig::{client_certificate, kubeconfig_client};
 use self::requests::stored_requests;
 use super::certificate::{Certificate, is_public_half};
@@ -104,6 +106,11 @@ pub struct PkiState {
 impl PkiState {
     /// Reads what is stored.
     pub fn read(control_plane: &str, secrets: &Secrets) -> Self {
+        Self::read_back(control_plane, secrets, &[])
+    }
+
+    /// Reads what is stored after the `fresh` leaves were issued. The result is that of [`read`](Self::read), only faster.
+    pub fn read_back(control_plane: &str, secrets: &Secrets, fresh: &[FreshLeaf]) -> Self {
         let etcd_ca_secret = secrets.etcd_ca_secret.clone();
         let secret_of = |id| ca_secret(control_plane, etcd_ca_secret.as_deref(), id);
         let cas: BTreeMap<_, _> = secrets
@@ -120,7 +127,7 @@ impl PkiState {
             .iter()
             .map(|(machine, data)| {
                 let secret = secret_names::machine_certificates(control_plane, machine);
-                (machine.clone(), stored_leaves(&secret, data, &cas))
+                (machine.clone(), stored_leaves(&secret, data, &cas, fresh))
             })
             .collect();
         let requests = secrets.machines.iter();
@@ -136,7 +143,7 @@ impl PkiState {
             .kubeconfig
             .as_ref()
             .map(|data| kubeconfig_client(&secret_names::kubeconfig(control_plane), data))
-            .map(|stored| stored.map(|stored| stored.with_signers(&cas)));
+            .map(|stored| stored.map(|stored| stored.with_signers(&cas, fresh)));
         Self {
             name: control_plane.to_owned(),
             etcd_ca_secret,
@@ -245,12 +252,18 @@ impl PkiState {
 }
 
 impl Stored {
-    fn with_signers(self, cas: &BTreeMap<Ca, Result<StoredCa, PkiProblem>>) -> Self {
-        let signed = |ca: &&Result<StoredCa, PkiProblem>| {
-            let ca = ca.as_ref();
-            ca.is_ok_and(|ca| self.certificate.is_signed_by(&ca.certificate))
+    fn with_signers(
+        self,
+        cas: &BTreeMap<Ca, Result<StoredCa, PkiProblem>>,
+        fresh: &[FreshLeaf],
+    ) -> Self {
+        let (certificate, key) = (&self.pair.certificate_pem, self.pair.key_pem.as_bytes());
+        let fresh = fresh::find(fresh, certificate, key);
+        let signed = |ca: &StoredCa| {
+            let (own, ca) = (&self.certificate, &ca.certificate);
+            fresh.is_some_and(|leaf| own.has_issuer(ca, &leaf.ca_key)) || own.is_signed_by(ca)
         };
-        let signers = cas.iter().filter(|(_, ca)| signed(ca));
+        let signers = cas.iter().filter(|(_, ca)| ca.as_ref().is_ok_and(signed));
         Self {
             signers: signers.map(|(id, _)| *id).collect(),
             ..self
@@ -268,7 +281,13 @@ fn ca_secret(name: &str, etcd: Option<&str>, ca: Ca) -> String {
 /// Reads a leaf from the Secret of a machine's certificates.
 pub fn leaf(secret: &str, data: &SecretData, leaf: Leaf) -> Result<KeyPair, PkiProblem> {
     let certificate = secret_names::leaf_certificate(leaf);
-    let stored = stored_pair(secret, data, &certificate, &secret_names::leaf_key(leaf));
+    let stored = stored_pair(
+        secret,
+        data,
+        &certificate,
+        &secret_names::leaf_key(leaf),
+        &[],
+    );
     stored.map(|stored| stored.pair)
 }
 
@@ -292,6 +311,7 @@ fn stored_leaves(
     secret: &str,
     data: &SecretData,
     cas: &BTreeMap<Ca, Result<StoredCa, PkiProblem>>,
+    fresh: &[FreshLeaf],
 ) -> BTreeMap<Leaf, Result<Stored, PkiProblem>> {
     Leaf::ALL
         .into_iter()
@@ -300,8 +320,8 @@ fn stored_leaves(
             let key = secret_names::leaf_key(leaf);
             // A key without its certificate is ignored, so deleting the certificate is enough to get a new pair.
             data.contains_key(&certificate).then(|| {
-                let stored = stored_pair(secret, data, &certificate, &key);
-                (leaf, stored.map(|stored| stored.with_signers(cas)))
+                let stored = stored_pair(secret, data, &certificate, &key, fresh);
+                (leaf, stored.map(|stored| stored.with_signers(cas, fresh)))
             })
         })
         .collect()

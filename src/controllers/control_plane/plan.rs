@@ -41,7 +41,7 @@ use crate::pki::inventory::machine_leaves;
 use crate::pki::plan::{PkiPlan, PkiStep, plan as plan_pki};
 use crate::pki::problem::{Defect, PkiProblem};
 use crate::pki::secret_names::{CERTIFICATE, PkiSecret, VALUE};
-use crate::pki::state::{PkiState, Secrets};
+use crate::pki::state::{FreshLeaf, PkiState, Secrets};
 use crate::pki::{ClusterPki, secret_names, valid_until};
 
 /// Everything that the plan depends on.
@@ -188,9 +188,14 @@ pub fn adopted(observed: &Observed) -> Vec<AdoptedSecret> {
     )
 }
 
-/// The stored certificates and keys.
-pub fn pki_state(observed: &Observed, control_plane: &ControlPlane) -> PkiState {
-    PkiState::read(&control_plane.name, &pki_secrets(observed, control_plane))
+/// The stored certificates and keys. `fresh` are the leaves that this reconcile has issued.
+pub fn pki_state(
+    observed: &Observed,
+    control_plane: &ControlPlane,
+    fresh: &[FreshLeaf],
+) -> PkiState {
+    let secrets = pki_secrets(observed, control_plane);
+    PkiState::read_back(&control_plane.name, &secrets, fresh)
 }
 
 /// The data that [`pki_state`] reads.

@@ -27,16 +27,18 @@ use crate::objects::release::Released;
 use crate::objects::{ledger, names, release};
 use crate::pki::inventory::{OperatorIdentity, of_control_plane};
 use crate::pki::secret_names::CERTIFICATE;
-use crate::pki::state::PkiState;
+use crate::pki::state::{FreshLeaf, PkiState};
 use crate::pki::{Ca, secret_names};
 use crate::resolve::control_plane::{Inputs, Resolved};
 
 /// Pauses in which to wait for the founding right after certificates were issued. It is about to be recorded, and waiting saves
 /// a whole reconcile.
-const FOUNDING_PAUSES: [Duration; 3] = [
+const FOUNDING_PAUSES: [Duration; 5] = [
     Duration::from_millis(30),
     Duration::from_millis(100),
     Duration::from_millis(300),
+    Duration::from_millis(500),
+    Duration::from_millis(1000),
 ];
 
 /// Plans and writes until nothing is left to write in the seed. Returns what is known then, and the machines to release now.
@@ -115,11 +117,13 @@ pub struct Stored<'a> {
     owner: OwnerReference,
     /// Whether certificates were issued in this reconcile.
     has_issued: bool,
+    /// The leaves among them.
+    fresh: Vec<FreshLeaf>,
 }
 
 impl<'a> Stored<'a> {
     pub fn new(resolved: &'a mut Resolved, observed: &'a mut Observed) -> Result<Self, Error> {
-        let pki = plan::pki_state(observed, &resolved.control_plane);
+        let pki = plan::pki_state(observed, &resolved.control_plane, &[]);
         Self::with_pki(pki, resolved, observed)
     }
 
@@ -136,6 +140,7 @@ impl<'a> Stored<'a> {
             observed,
             owner,
             has_issued: false,
+            fresh: Vec::new(),
         };
         stored.note_pki();
         Ok(stored)
@@ -179,7 +184,7 @@ impl<'a> Stored<'a> {
     }
 
     fn read_pki(&mut self) {
-        self.pki = plan::pki_state(self.observed, &self.resolved.control_plane);
+        self.pki = plan::pki_state(self.observed, &self.resolved.control_plane, &self.fresh);
         self.note_pki();
     }
 
@@ -211,11 +216,15 @@ impl MachineSecrets for Stored<'_> {
     }
 
     fn take_in(&mut self, written: Vec<Written>) {
-        let has_issued = written.iter().any(|one| matches!(one, Written::Pki(_)));
+        let has_issued = written.iter().any(|one| matches!(one, Written::Pki(..)));
+        let secrets = &mut self.observed.secrets;
         for written in written {
             match written {
-                Written::Pki(secret) | Written::MachineConfig(secret) => {
-                    let secrets = &mut self.observed.secrets;
+                Written::Pki(secret, fresh) => {
+                    secrets.insert(secret.name_any(), secret);
+                    self.fresh.extend(fresh);
+                }
+                Written::MachineConfig(secret) => {
                     secrets.insert(secret.name_any(), secret);
                 }
                 Written::Etcd(cluster) => self.observed.etcd = Some(*cluster),

@@ -332,7 +332,7 @@ impl MachineSecrets for Stored<'_> {
     }
 
     fn take_in(&mut self, written: Vec<Written>) {
-        let has_issued = written.iter().any(|one| matches!(one, Written::Pki(_)));
+        let has_issued = written.iter().any(|one| matches!(one, Written::Pki(..)));
         let secrets = written.into_iter().filter_map(Written::secret);
         let named = secrets.map(|secret| (secret.name_any(), secret));
         self.secrets.extend(named);

@@ -22,7 +22,7 @@ use crate::objects::secrets::{SecretMaker, kubeconfig_data};
 use crate::pki::issue::{Issued, KeySettings, carry_out};
 use crate::pki::plan::PkiStep;
 use crate::pki::secret_names::PkiSecret;
-use crate::pki::state::{SecretData, Signers, merge};
+use crate::pki::state::{FreshLeaf, SecretData, Signers, merge};
 use crate::pki::{Authority, Ca};
 
 /// Concurrent writes of one batch.
@@ -44,8 +44,8 @@ pub struct Writer<'a> {
 
 /// The object as stored by a write.
 pub enum Written {
-    /// A Secret with certificates or keys.
-    Pki(Secret),
+    /// A Secret with certificates or keys, and the leaves that were issued for it.
+    Pki(Secret, Vec<FreshLeaf>),
     MachineConfig(Secret),
     Etcd(Box<EtcdCluster>),
 }
@@ -53,7 +53,7 @@ pub enum Written {
 impl Written {
     /// An event that asks for signatures, if this is a Secret with certificate requests.
     pub fn event(&self) -> Option<EventSpec> {
-        let Self::Pki(secret) = self else {
+        let Self::Pki(secret, _) = self else {
             return None;
         };
         let content = secret.labels().get(names::LABEL_CONTENT);
@@ -71,7 +71,7 @@ impl Written {
     /// The Secret, if it is one.
     pub fn secret(self) -> Option<Secret> {
         match self {
-            Self::Pki(secret) | Self::MachineConfig(secret) => Some(secret),
+            Self::Pki(secret, _) | Self::MachineConfig(secret) => Some(secret),
             Self::Etcd(_) => None,
         }
     }
@@ -89,7 +89,7 @@ impl Writer<'_> {
 
     async fn write(&self, write: Write) -> Result<Written, Error> {
         match write {
-            Write::Issue(issue) => self.issue(issue).await.map(Written::Pki),
+            Write::Issue(issue) => self.issue(issue).await,
             Write::MachineConfig { desired, stored } => {
                 let stored = stored.map(|stored| *stored);
                 let written = self.secrets().create_or_replace(*desired, stored).await;
@@ -115,50 +115,53 @@ impl Writer<'_> {
 
     /// Issues certificates and keys with the stored CAs. CAs and service-account keys are only created: the first one counts,
     /// and a user's is never overwritten. Leaf certificates are added to those that the machine has.
-    async fn issue(&self, issue: Issue) -> Result<Secret, Error> {
+    async fn issue(&self, issue: Issue) -> Result<Written, Error> {
         let Issue {
             secret,
             steps,
             signers,
             stored,
         } = issue;
+        let mut fresh = Vec::new();
         let mut batches = steps.chunks(keys_at_once(self.settings.keys.algorithm));
         let mut stored = if let Some(stored) = stored {
             *stored
         } else {
             let first = batches.next().unwrap_or_default();
-            let data = self.make(&secret, first, &signers).await?;
+            let data = self.make(&secret, first, &signers, &mut fresh).await?;
             let desired = self.settings.maker.pki_secret(&secret, data);
             let adoptable =
                 |found: &_| secret.is_adoptable() && owner::controller_of(found).is_none();
             let created = self.secrets().create(&desired, adoptable).await?;
             if created.data != desired.data {
                 // It existed already. The next plan starts from what it holds.
-                return Ok(created);
+                return Ok(Written::Pki(created, fresh));
             }
             created
         };
         for batch in batches {
-            let data = self.make(&secret, batch, &signers).await?;
+            let data = self.make(&secret, batch, &signers, &mut fresh).await?;
             merge(&secret, stored.data.get_or_insert_default(), data);
             stored = self.secrets().replace(&stored).await?;
         }
-        Ok(stored)
+        Ok(Written::Pki(stored, fresh))
     }
 
-    /// Carries out `steps`. Returns the resulting data of `secret`.
+    /// Carries out `steps`. Returns the resulting data of `secret`, and adds the new leaves to `fresh`.
     async fn make(
         &self,
         secret: &PkiSecret,
         steps: &[PkiStep],
         signers: &Arc<Signers>,
+        fresh: &mut Vec<FreshLeaf>,
     ) -> Result<SecretData, Error> {
         let (settings, context) = (&self.settings, self.context);
         let (keys, now) = (settings.keys, context.clock.now());
         let (asked, signed_by) = (steps.to_vec(), Arc::clone(signers));
         let work = move || carry_out(&asked, &signed_by, keys, now);
         let issued = context.load.make_keys(settings.maker.namespace, work);
-        let issued = issued.await??;
+        let mut issued = issued.await??;
+        fresh.append(&mut issued.fresh);
         let made = steps.iter().filter(|step| step.makes_a_key()).count();
         let count = u64::try_from(made).unwrap_or(u64::MAX);
         context

@@ -66,7 +66,7 @@ pub fn write(write: Write, settings: &Settings<'_>, seed: &mut Seed) -> Result<W
                     create(desired, secret.is_adoptable(), owner, seed)?
                 }
             };
-            Ok(Written::Pki(written))
+            Ok(Written::Pki(written, issued.fresh))
         }
         Write::MachineConfig { desired, stored } => {
             let stored = stored.map(|stored| *stored);

@@ -5,6 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use rcgen::PublicKeyData;
 
 use super::{
     IssueError, Signer, issue_ca, issue_encryption_key, issue_service_account, leaf_signed_by,
@@ -16,7 +17,7 @@ use crate::pki::inventory::cluster_admin;
 use crate::pki::plan::PkiStep;
 use crate::pki::secret_names::PkiSecret;
 use crate::pki::state::{
-    SecretData, Signers, ca_data, encryption_data, machine_data, requests_data,
+    FreshLeaf, SecretData, Signers, ca_data, encryption_data, machine_data, requests_data,
     service_account_data,
 };
 use crate::pki::{
@@ -84,6 +85,8 @@ pub struct Issued {
     pub offered: BTreeMap<Ca, SecretData>,
     /// Client pair for the administrators' kubeconfig.
     pub cluster_admin: Option<KeyPair>,
+    /// Those of the leaves that were signed here, for reading them back.
+    pub fresh: Vec<FreshLeaf>,
 }
 
 impl Issued {
@@ -128,6 +131,7 @@ pub fn carry_out(
     let mut issuers = Issuers {
         stored,
         loaded: BTreeMap::new(),
+        fresh: Vec::new(),
         keys,
         now,
     };
@@ -178,6 +182,7 @@ pub fn carry_out(
             PkiStep::Keep { .. } => {}
         }
     }
+    issued.fresh = issuers.fresh;
     Ok(issued)
 }
 
@@ -185,6 +190,7 @@ pub fn carry_out(
 struct Issuers<'a> {
     stored: &'a Signers,
     loaded: BTreeMap<Ca, Signer>,
+    fresh: Vec<FreshLeaf>,
     keys: KeySettings,
     now: Timestamp,
 }
@@ -212,6 +218,11 @@ impl Issuers<'_> {
             Ca::Agent | Ca::EtcdAgent => ca_validity,
             Ca::Cluster | Ca::Etcd | Ca::FrontProxy => leaf_validity,
         };
-        leaf_signed_by(signer, spec, algorithm, validity, self.now)
+        let pair = leaf_signed_by(signer, spec, algorithm, validity, self.now)?;
+        self.fresh.push(FreshLeaf {
+            pair: pair.clone(),
+            ca_key: signer.key.der_bytes().to_vec(),
+        });
+        Ok(pair)
     }
 }

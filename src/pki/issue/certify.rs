@@ -28,5 +28,6 @@ pub fn certify(ca: &KeyPair, what: &Certification, now: Timestamp) -> Result<Str
     if !what.enciphers {
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     }
-    signer.sign(params, &SubjectPublicKeyInfo::from_der(&what.public_key)?)
+    let holder = SubjectPublicKeyInfo::from_der(&what.public_key)?;
+    signer.draft(params, &holder)?.sign(&signer.key)
 }

@@ -1,10 +1,12 @@
 //! A CA that signs leaves. Go compares names byte by byte, so a leaf must repeat its CA's subject
 //! exactly. rcgen cannot, because it keeps only one value per attribute. So rcgen writes a draft,
-//! and this file replaces the issuer and signs again.
+//! and this file replaces the issuer and signs.
 
 use jiff::Timestamp;
 use pkcs8::der::{AnyRef, Decode, Encode, Tag};
-use rcgen::{CertificateParams, Issuer, KeyIdMethod, PublicKeyData, SigningKey};
+use rcgen::{
+    CertificateParams, Issuer, KeyIdMethod, PublicKeyData, SignatureAlgorithm, SigningKey,
+};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use x509_parser::extensions::ParsedExtension;
@@ -19,7 +21,7 @@ const ISSUER: usize = 3;
 
 /// A CA that is ready to sign.
 pub(super) struct Signer {
-    key: PrivateKey,
+    pub(super) key: PrivateKey,
     /// DER of its subject.
     subject: Vec<u8>,
     subject_key_id: Option<Vec<u8>>,
@@ -49,35 +51,83 @@ impl Signer {
         })
     }
 
-    /// Signs the certificate that `params` describe for the key of `holder`, and returns it in PEM.
-    pub(super) fn sign(
+    /// The certificate that `params` describe for the key of `holder`, with this CA as its issuer.
+    pub(super) fn draft(
         &self,
         mut params: CertificateParams,
         holder: &impl PublicKeyData,
-    ) -> Result<String, IssueError> {
+    ) -> Result<Draft, IssueError> {
         // As Go does: without a subject key identifier in the CA, there is nothing to refer to.
         params.use_authority_key_identifier_extension = self.subject_key_id.is_some();
         let mut nobody = CertificateParams::default();
         let key_id = self.subject_key_id.clone().unwrap_or_default();
         nobody.key_identifier_method = KeyIdMethod::PreSpecified(key_id);
-        let draft = params.signed_by(holder, &Issuer::from_params(&nobody, &self.key))?;
-        let signed = self.put_issuer(draft.der())?;
-        Ok(to_pem(&signed)?)
+        let issuer = Issuer::from_params(&nobody, Unsigned(&self.key));
+        let mut draft = Draft::of(&params.signed_by(holder, &issuer)?)?;
+        let mut fields = Vec::<AnyRef<'_>>::from_der(&draft.body)?;
+        *fields.get_mut(ISSUER).ok_or_else(malformed)? = AnyRef::from_der(&self.subject)?;
+        draft.body = fields.to_der()?;
+        Ok(draft)
+    }
+}
+
+/// A certificate that is not signed yet.
+pub(super) struct Draft {
+    /// DER of its `TBSCertificate`.
+    pub(super) body: Vec<u8>,
+    /// DER of its `signatureAlgorithm`.
+    algorithm: Vec<u8>,
+}
+
+impl Draft {
+    /// The certificate that `params` describe for `key`, with itself as its issuer.
+    pub(super) fn own(params: &CertificateParams, key: &PrivateKey) -> Result<Self, IssueError> {
+        Self::of(&params.self_signed(&Unsigned(key))?)
     }
 
-    /// Makes this CA the issuer of a draft, and signs it again.
-    fn put_issuer(&self, draft: &[u8]) -> Result<Vec<u8>, IssueError> {
-        let malformed = || IssueError::Certificate(rcgen::Error::CouldNotParseCertificate);
-        let certificate = Vec::<AnyRef<'_>>::from_der(draft)?;
-        let [body, algorithm, _] = certificate[..] else {
+    fn of(certificate: &rcgen::Certificate) -> Result<Self, IssueError> {
+        let parts = Vec::<AnyRef<'_>>::from_der(certificate.der())?;
+        let [body, algorithm, _] = parts[..] else {
             return Err(malformed());
         };
-        let mut fields: Vec<AnyRef<'_>> = body.decode_as()?;
-        *fields.get_mut(ISSUER).ok_or_else(malformed)? = AnyRef::from_der(&self.subject)?;
-        let body = fields.to_der()?;
+        Ok(Self {
+            body: body.to_der()?,
+            algorithm: algorithm.to_der()?,
+        })
+    }
+
+    /// Signs with the key of its issuer, and returns the certificate in PEM.
+    pub(super) fn sign(&self, key: &PrivateKey) -> Result<String, IssueError> {
         // A bit string begins with the number of bits that its last byte leaves unused.
-        let signature = [&[0][..], &self.key.sign(&body)?].concat();
-        let signature = AnyRef::new(Tag::BitString, &signature)?;
-        Ok([AnyRef::from_der(&body)?, algorithm, signature].to_der()?)
+        let signature = [&[0][..], &key.sign(&self.body)?].concat();
+        let parts = [
+            AnyRef::from_der(&self.body)?,
+            AnyRef::from_der(&self.algorithm)?,
+            AnyRef::new(Tag::BitString, &signature)?,
+        ];
+        Ok(to_pem(&parts.to_der()?)?)
+    }
+}
+
+fn malformed() -> IssueError {
+    IssueError::Certificate(rcgen::Error::CouldNotParseCertificate)
+}
+
+/// A key that leaves signatures empty, because rcgen writes no certificate without signing it.
+struct Unsigned<'a>(&'a PrivateKey);
+
+impl PublicKeyData for Unsigned<'_> {
+    fn der_bytes(&self) -> &[u8] {
+        self.0.der_bytes()
+    }
+
+    fn algorithm(&self) -> &'static SignatureAlgorithm {
+        self.0.algorithm()
+    }
+}
+
+impl SigningKey for Unsigned<'_> {
+    fn sign(&self, _message: &[u8]) -> Result<Vec<u8>, rcgen::Error> {
+        Ok(Vec::new())
     }
 }

@@ -96,7 +96,7 @@ pub(super) fn stored_ca(
 /// and a client certificate with its key.
 pub fn client_of_etcd(secret: &str, data: &SecretData) -> Result<(), PkiProblem> {
     Bundle::read(secret, data, CA_CERTIFICATE)?;
-    stored_pair(secret, data, CERTIFICATE, PRIVATE_KEY).map(drop)
+    stored_pair(secret, data, CERTIFICATE, PRIVATE_KEY, &[]).map(drop)
 }
 
 impl fmt::Debug for StoredCa {

@@ -2,24 +2,30 @@
 
 use zeroize::Zeroizing;
 
-use super::{SecretData, Stored, private_key, problem, text};
+use super::{FreshLeaf, SecretData, Stored, fresh, private_key, problem, text};
 use crate::bounds::Bound;
 use crate::pki::problem::{Defect, PkiProblem};
 use crate::pki::{Certificate, KeyPair};
 
-/// Reads a certificate and its key.
+/// Reads a certificate and its key. Checks that they belong together, unless they are among `fresh`.
 pub(super) fn stored_pair(
     secret: &str,
     data: &SecretData,
     certificate_key: &str,
     private_key_key: &str,
+    fresh: &[FreshLeaf],
 ) -> Result<Stored, PkiProblem> {
     let bundle = Bundle::read(secret, data, certificate_key)?;
-    Ok(Stored {
-        pair: KeyPair {
+    let key = data.get(private_key_key);
+    let pair = match key.and_then(|key| fresh::find(fresh, bundle.pem, &key.0)) {
+        Some(leaf) => leaf.pair.clone(),
+        None => KeyPair {
             certificate_pem: bundle.pem.to_owned(),
             key_pem: bundle.key(secret, data, private_key_key)?,
         },
+    };
+    Ok(Stored {
+        pair,
         certificate: bundle.own,
         signers: Vec::new(),
         secret: secret.to_owned(),

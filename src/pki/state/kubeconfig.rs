@@ -18,8 +18,8 @@ pub fn kubeconfig_client(secret: &str, data: &SecretData) -> Result<Stored, PkiP
         (CERTIFICATE.to_owned(), user.certificate),
         (PRIVATE_KEY.to_owned(), user.key),
     ]);
-    let mut stored =
-        stored_pair(secret, &data, CERTIFICATE, PRIVATE_KEY).map_err(|error| at(error.defect))?;
+    let mut stored = stored_pair(secret, &data, CERTIFICATE, PRIVATE_KEY, &[])
+        .map_err(|error| at(error.defect))?;
     VALUE.clone_into(&mut stored.key);
     Ok(stored)
 }
