@@ -106,6 +106,20 @@ impl Context {
         Ok(stored.is_some_and(|stored| stored.deletion_timestamp.is_none()))
     }
 
+    /// Like [`is_still_wanted`](Self::is_still_wanted), and whether its spec is still the same.
+    pub async fn is_current<K>(&self, object: &K) -> Result<bool, Error>
+    where
+        K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
+            + Clone
+            + Debug
+            + DeserializeOwned,
+    {
+        let stored = self.stored(object).await?;
+        Ok(stored.is_some_and(|stored| {
+            stored.deletion_timestamp.is_none() && stored.generation == object.meta().generation
+        }))
+    }
+
     /// Reads the NodePools in the namespace of `object` and passes each to `take`, also those that cannot be parsed.
     pub async fn node_pools(
         &self,

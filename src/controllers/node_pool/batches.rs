@@ -31,7 +31,7 @@ const CONFIGS_PERIOD: Duration = Duration::from_secs(12 * 3600);
 /// spare.
 pub const MAX_BATCHES: usize = 15;
 
-/// Plans and acts until nothing is left to write, then reconciles the Nodes. `None`: the pool is gone.
+/// Plans and acts until nothing is left to write, then reconciles the Nodes. `None`: the pool is gone or has changed.
 pub async fn carry_out(
     observed: &mut Observed,
     pool: &domain::NodePool,
@@ -161,7 +161,7 @@ pub fn unfinished() -> Blocked {
     Blocked::Awaiting(Reason::WorkloadPending, "the next reconcile".to_owned())
 }
 
-/// Carries out one batch. `false`: the pool is gone.
+/// Carries out one batch. `false`: the pool is gone or has changed.
 async fn advance(
     next: Next,
     actor: &mut act::Actor<'_>,
@@ -170,8 +170,12 @@ async fn advance(
 ) -> Result<bool, Stop<CallError>> {
     let context = actor.context;
     let makes = matches!(next, Next::Ensure(_));
-    let answers = matches!(next, Next::Answer(_));
-    if answers && !context.is_still_wanted(&*actor.observed.object).await? {
+    let admits = match &next {
+        Next::Store(change) => !change.granted.is_empty(),
+        other => matches!(other, Next::Answer(_)),
+    };
+    // The watch may not have reported yet that a machine was taken out, or that the pool has less room.
+    if admits && !context.is_current(&*actor.observed.object).await? {
         return Ok(false);
     }
     match batch(next, actor, stored).await {

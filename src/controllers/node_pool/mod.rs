@@ -53,7 +53,7 @@ use crate::crd::NodePool;
 use crate::domain::{self, Problem};
 use crate::resolve::node_pool::{Inputs, resolve};
 
-/// Requeue time of an object that is gone: nothing is left to do.
+/// Requeue time of an object that is gone, or has a new spec that its watch is about to report.
 const GONE: Duration = Duration::from_secs(3600);
 
 /// Reconciles one NodePool. Returns the requeue time.
@@ -108,7 +108,7 @@ fn resolved(observed: &mut Observed) -> Result<domain::NodePool, Vec<Problem>> {
     resolve(&observed.object, &inputs)
 }
 
-/// Lets machines join and leave, as far as possible now. `None`: the pool is gone.
+/// Lets machines join and leave, as far as possible now. `None`: the pool is gone or has changed.
 async fn join(
     observed: &mut Observed,
     pool: &domain::NodePool,

@@ -102,8 +102,8 @@ fn whoever_may_not_join_is_refused_in_words() {
             .space
             .patch::<seedbed::crd::NodePool>("listed", &shorter)
             .await?;
-        // Another operator, because this one might answer the request before its watch reports the new spec.
-        cluster.restart(std::time::Duration::ZERO).await?;
+        // It may see the request before its watch reports the new spec.
+        cluster.operator().thaw()?;
         let Answer::Denied { reason, .. } = answer(cluster, &late).await? else {
             anyhow::bail!("a machine that was taken out has joined");
         };
