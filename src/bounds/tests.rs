@@ -322,7 +322,9 @@ fn try_with(bound: Bound, size: usize) -> Outcome {
         }
         Bound::HttpHeaders => answered(size, None),
         Bound::HttpHeadBytes => answered(0, Some(size)),
-        Bound::ScrapesPerSecond => crate::runtime::health::tests::are_scraped_in_a_second(size),
+        Bound::ScrapesPerSecond => {
+            !is_waited_for(1010, crate::runtime::health::tests::scraped(size))
+        }
         Bound::ChangeBytes => run(crate::agent::tests::is_read(size)),
         Bound::ManifestBytes => crate::cli::manifest::is_read(&" ".repeat(size)),
         Bound::ManifestNodes => {

@@ -109,14 +109,17 @@ pub async fn serve(
     metrics: Metrics,
     shutdown: CancellationToken,
 ) -> Result<(), HealthError> {
+    let served = listen::serve(listener, router(readiness, metrics), None, shutdown).await;
+    served.map_err(HealthError::Serve)
+}
+
+fn router(readiness: Readiness, metrics: Metrics) -> Router {
     let scrapes = (metrics, Arc::new(Semaphore::new(1)));
-    let app = Router::new()
+    Router::new()
         // Any answer proves liveness: a blocked executor gives none.
         .route("/healthz", get(|| async { "ok\n" }))
         .route("/readyz", get(readyz).with_state(readiness))
-        .route("/metrics", get(metrics_text).with_state(scrapes));
-    let served = listen::serve(listener, app, None, shutdown).await;
-    served.map_err(HealthError::Serve)
+        .route("/metrics", get(metrics_text).with_state(scrapes))
 }
 
 async fn readyz(State(readiness): State<Readiness>) -> (StatusCode, String) {
@@ -195,17 +198,16 @@ pub(crate) mod tests {
         assert!(!answer.starts_with(b"HTTP/1.1 200"));
     }
 
-    /// Whether this many requests for metrics, sent at once, are answered within a second. For the tests of bounds.
-    pub fn are_scraped_in_a_second(requests: usize) -> bool {
-        let mut executor = tokio::runtime::Builder::new_current_thread();
-        let executor = executor.enable_time().start_paused(true).build().unwrap();
-        executor.block_on(async {
-            let scrapes = (Metrics::default(), Arc::new(Semaphore::new(1)));
-            let all = (0..requests).map(|_| metrics_text(State(scrapes.clone())));
-            let limit = Duration::from_secs(1) + SCRAPE_PAUSE / 2;
-            let answered = tokio::time::timeout(limit, futures::future::join_all(all));
-            answered.await.is_ok()
-        })
+    /// Sends this many requests for metrics at once, and waits for the answers. For the tests of bounds.
+    pub async fn scraped(requests: usize) {
+        let router = router(Readiness::default(), Metrics::default());
+        let all = (0..requests).map(|_| {
+            let request = http::Request::get("/metrics").body(String::new()).unwrap();
+            tower::ServiceExt::oneshot(router.clone(), request)
+        });
+        for answer in futures::future::join_all(all).await {
+            assert_eq!(answer.unwrap().status(), StatusCode::OK);
+        }
     }
 
     #[tokio::test(start_paused = true)]
