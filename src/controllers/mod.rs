@@ -4,7 +4,7 @@
 //! No decision about members, tokens or CAs is based on a cache.
 //!
 //! Besides a folder per kind, there is:
-//! - What drives them: `run`, `watches`, `relations` (which objects an event concerns), `requeue`, `error`.
+//! - What drives them: `run`, `watches`, `triggers`, `relations` (which objects an event concerns), `requeue`, `error`.
 //! - Limits: `fair_limit` (objects at a time), `load` (work whose size users determine), `node_steps` (Nodes).
 //! - The seed: `references` (content that a spec refers to), `owned_secrets`, `machine_secrets` (what ControlPlanes and
 //!   EtcdClusters both publish), `write_status` and `unreadable` (status).
@@ -38,6 +38,7 @@ mod run;
 pub(crate) mod scenarios;
 mod secret_index;
 mod served_certificates;
+mod triggers;
 mod unchanged;
 mod unreadable;
 mod watches;

@@ -1,39 +1,43 @@
 //! Starts the controllers and drives them: watches, one reconcile at a time per object, deadlines, and retries after failures.
 
+use std::convert::Infallible;
 use std::fmt::Debug;
-use std::future::{Future, ready};
+use std::future::{Future, poll_fn, ready};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt;
+use futures::future::OptionFuture;
+use futures::{FutureExt, StreamExt};
 use k8s_openapi::NamespaceResourceScope;
-use k8s_openapi::api::core::v1::Secret;
-use kube::core::PartialObjectMeta;
-use kube::runtime::controller::{Action, Config, Controller, Error as ControllerError};
+use kube::runtime::controller::{Action, Config, applier, trigger_self};
 use kube::runtime::watcher::{self, Event};
 use kube::runtime::{WatchStreamExt, reflector};
 use kube::{Api, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::AbortOnDropHandle;
+use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
 use super::context::{Context, ObjectContext};
 use super::error::{Error, ErrorClass};
 use super::memory::{Known, Memories};
-use super::watches::{
-    NoSharedBackoff, changed, deleted_node_pools, every, secrets, stored, watched,
-};
-use super::{control_plane, etcd_cluster, node_pool, relations, unreadable};
+use super::triggers::{self, Trigger};
+use super::watches::{changed, every, stored, watched};
+use super::{control_plane, etcd_cluster, node_pool, unreadable};
 use crate::bounds::Bound;
 use crate::controllers::fair_limit::{FairLimit, Permit, Priority, PriorityGate};
 use crate::crd::{ControlPlane, EtcdCluster, NodePool};
 use crate::kube_ext::guarded::{Guarded, within_budget};
-use crate::objects::names;
 use crate::runtime::backoff::Backoff;
 
 /// Deadline of one reconcile.
 const DEADLINE: Duration = Bound::ReconcileMilliseconds.time();
+
+/// How long a controller pauses after each look at its reconciles, per reconcile that runs or waits for its permit.
+const PAUSE_PER_RECONCILE: Duration = Duration::from_micros(50);
+/// Shorter pauses are left out: timers count milliseconds.
+const SHORTEST_PAUSE: Duration = Duration::from_millis(1);
 
 /// A kind that has a controller.
 trait Reconciled:
@@ -66,14 +70,12 @@ trait Reconciled:
         context: &ObjectContext<'_, Self::Memory>,
     ) -> impl Future<Output = Result<Duration, Error>> + Send;
 
-    /// Adds watches on other objects that this kind depends on.
-    fn with_owned(
-        controller: Controller<Guarded<Self>>,
-        _context: &Arc<Context>,
-        _namespace: &str,
-    ) -> Controller<Guarded<Self>> {
-        controller
-    }
+    /// Watches on other objects that this kind depends on. `store` has the objects of this kind.
+    fn triggers(
+        store: &reflector::Store<Guarded<Self>>,
+        context: &Arc<Context>,
+        namespace: &str,
+    ) -> Vec<Trigger<Self>>;
 }
 
 impl Reconciled for ControlPlane {
@@ -88,25 +90,12 @@ impl Reconciled for ControlPlane {
         Box::pin(control_plane::reconcile(object, permit, context)).await
     }
 
-    fn with_owned(
-        controller: Controller<Guarded<Self>>,
+    fn triggers(
+        store: &reflector::Store<Guarded<Self>>,
         context: &Arc<Context>,
         namespace: &str,
-    ) -> Controller<Guarded<Self>> {
-        let ours = watcher::Config::default().labels(names::LABEL_CONTROL_PLANE);
-        let clusters = Api::<Guarded<EtcdCluster>>::namespaced(context.client.clone(), namespace);
-        let secrets = secrets(context, namespace, ours, |seen| &seen.control_planes);
-        let store = controller.store();
-        let control_planes = controller.store();
-        let clusters = watched(clusters, every()).touched_objects();
-        controller
-            .watches_stream(clusters, move |cluster| {
-                relations::of_etcd_cluster(&cluster, &store)
-            })
-            .watches_stream(deleted_node_pools(context, namespace), move |_| {
-                relations::all(&control_planes)
-            })
-            .owns_stream(secrets)
+    ) -> Vec<Trigger<Self>> {
+        triggers::of_control_planes(store, context, namespace)
     }
 }
 
@@ -122,31 +111,12 @@ impl Reconciled for EtcdCluster {
         etcd_cluster::reconcile(object, permit, context).await
     }
 
-    /// Also watches machine-config Secrets: people and providers annotate them when a machine is lost or has to go.
-    fn with_owned(
-        controller: Controller<Guarded<Self>>,
+    fn triggers(
+        store: &reflector::Store<Guarded<Self>>,
         context: &Arc<Context>,
         namespace: &str,
-    ) -> Controller<Guarded<Self>> {
-        let configs = watcher::Config::default().labels(&names::all_machine_configs());
-        let configs = secrets(context, namespace, configs, |seen| &seen.stacked);
-        let of_cluster = |secret: PartialObjectMeta<Secret>| {
-            let name = secret.labels().get(names::LABEL_CONTROL_PLANE)?;
-            let namespace = secret.namespace()?;
-            Some(reflector::ObjectRef::new(name).within(&namespace))
-        };
-        let own = watcher::Config::default().labels(names::LABEL_ETCD_CLUSTER);
-        let own = secrets(context, namespace, own, |seen| &seen.etcd_clusters);
-        let client = context.client.clone();
-        let control_planes = Api::<Guarded<ControlPlane>>::namespaced(client, namespace);
-        let control_planes = watched(control_planes, every()).touched_objects();
-        let store = controller.store();
-        controller
-            .watches_stream(control_planes, move |_: Guarded<ControlPlane>| {
-                relations::shared_etcd_clusters(&store)
-            })
-            .watches_stream(configs, of_cluster)
-            .owns_stream(own)
+    ) -> Vec<Trigger<Self>> {
+        triggers::of_etcd_clusters(store, context, namespace)
     }
 }
 
@@ -166,14 +136,12 @@ impl Reconciled for NodePool {
         node_pool::reconcile(object, permit, context).await
     }
 
-    fn with_owned(
-        controller: Controller<Guarded<Self>>,
+    fn triggers(
+        _store: &reflector::Store<Guarded<Self>>,
         context: &Arc<Context>,
         namespace: &str,
-    ) -> Controller<Guarded<Self>> {
-        let ours = watcher::Config::default().labels(names::LABEL_NODE_POOL);
-        let secrets = secrets(context, namespace, ours, |seen| &seen.node_pools);
-        controller.owns_stream(secrets)
+    ) -> Vec<Trigger<Self>> {
+        triggers::of_node_pools(context, namespace)
     }
 }
 
@@ -234,13 +202,11 @@ fn drive<K: Reconciled>(
     let events = within_budget(move || watched(api.clone(), every()))
         .modify(|object| object.managed_fields_mut().clear())
         .inspect(move |event| noticed::<K>(event.as_ref(), &mut known, &watching, &remembered));
-    let stream = changed(stored(events, writer));
-    let controller = Controller::for_stream(stream, reader.clone())
-        // `limit` bounds concurrency instead.
-        .with_config(Config::default().concurrency(0))
-        .trigger_backoff(NoSharedBackoff)
-        .graceful_shutdown_on(shutdown.clone().cancelled_owned());
-    let controller = K::with_owned(controller, context, namespace);
+    let mut triggers = K::triggers(&reader, context, namespace);
+    triggers.push(trigger_self(changed(stored(events, writer)), ()).boxed());
+    let requests = triggers::requests(triggers, reader.clone())
+        .take_until(shutdown.clone().cancelled_owned())
+        .map(Ok::<_, Infallible>);
     let driver = Arc::new(Driver::<K> {
         context: Arc::clone(context),
         memories,
@@ -249,14 +215,16 @@ fn drive<K: Reconciled>(
         failures: Backoff::default(),
         shutdown: shutdown.clone(),
     });
-    let running = controller
-        .run(in_a_task::<K>, failed::<K>, driver)
-        .for_each(|result| {
-            if let Err(ControllerError::QueueError(error)) = result {
-                tracing::warn!(kind = K::KIND, %error, "a watch failed; it is tried again");
-            }
-            ready(())
-        });
+    let tasks = TaskTracker::new();
+    let begun = tasks.clone();
+    let in_a_task = move |object, driver| {
+        AbortOnDropHandle::new(begun.spawn(reconcile::<K>(object, driver))).map(|ended| ended?)
+    };
+    // `limit` bounds concurrency instead.
+    let config = Config::default().concurrency(0);
+    let store = reader.clone();
+    let results = applier(in_a_task, failed::<K>, driver, store, requests, config);
+    let running = paced(results.for_each(|_| ready(())), tasks);
     let shutdown = shutdown.clone();
     async move {
         let mut running = Box::pin(running);
@@ -270,6 +238,22 @@ fn drive<K: Reconciled>(
         }
         running.await;
     }
+}
+
+/// Polls a controller less often, the more `reconciles` it has. Whatever wakes it, kube polls every one of them, which took a
+/// quarter of the operator's CPU time with a thousand objects due.
+async fn paced(controller: impl Future<Output = ()>, reconciles: TaskTracker) {
+    let (mut controller, mut pause) = (pin!(controller), pin!(OptionFuture::default()));
+    let polled = poll_fn(|context| {
+        std::task::ready!(pause.as_mut().poll(context));
+        let polled = controller.as_mut().poll(context);
+        let count = u32::try_from(reconciles.len()).unwrap_or(u32::MAX);
+        let time = PAUSE_PER_RECONCILE.saturating_mul(count);
+        let timer = (time >= SHORTEST_PAUSE).then(|| tokio::time::sleep(time));
+        pause.set(timer.into());
+        polled
+    });
+    polled.await;
 }
 
 /// Counts failures of the main watch, and forgets objects that are gone.
@@ -293,15 +277,6 @@ fn forget<M: Default>(uid: &str, context: &Context, memories: &Memories<M>) {
     memories.forget(uid);
     context.metrics.forget(uid);
     context.workloads.forget(uid);
-}
-
-/// Runs a reconcile as a task of its own. Otherwise the controller polls all of them on one thread,
-/// whenever one of them makes progress.
-async fn in_a_task<K: Reconciled>(
-    guarded: Arc<Guarded<K>>,
-    driver: Arc<Driver<K>>,
-) -> Result<Action, Error> {
-    AbortOnDropHandle::new(tokio::spawn(reconcile(guarded, driver))).await?
 }
 
 async fn reconcile<K: Reconciled>(
@@ -339,14 +314,15 @@ async fn reconcile<K: Reconciled>(
     let object_context = ObjectContext::new(context, &*memory);
     let reconciled = Box::pin(K::reconcile(object, &mut permit, &object_context));
     let result = tokio::time::timeout(DEADLINE, reconciled).await;
-    // If the object has gone meanwhile, this reconcile may have stored again what was forgotten.
-    let present = driver.objects.get(&own);
-    if present.and_then(|present| present.uid()).as_ref() != Some(&uid) {
-        forget(&uid, context, &driver.memories);
-    }
     context
         .metrics
         .reconciled(K::KIND, context.clock.monotonic().saturating_sub(began));
+    // If the object has gone meanwhile, this reconcile may have stored again what was forgotten, or failed for that reason.
+    let present = driver.objects.get(&own);
+    if present.and_then(|present| present.uid()).as_ref() != Some(&uid) {
+        forget(&uid, context, &driver.memories);
+        return Ok(Action::await_change());
+    }
     let wait = result.unwrap_or(Err(Error::Deadline(DEADLINE)))?;
     driver.failures.reset(&own);
     Ok(Action::requeue(wait))

@@ -106,22 +106,6 @@ where
     objects.predicate_filter(looked_at, PredicateConfig::default().ttl(LOOKED_AT))
 }
 
-/// Disables the backoff that all watches of a controller share. kube pauses all of them after a failure of any, and longer each
-/// time: a minute or two after a restart of the API server, which ends every watch. Each watch has its own backoff instead.
-pub struct NoSharedBackoff;
-
-impl Iterator for NoSharedBackoff {
-    type Item = Duration;
-
-    fn next(&mut self) -> Option<Duration> {
-        Some(Duration::ZERO)
-    }
-}
-
-impl Backoff for NoSharedBackoff {
-    fn reset(&mut self) {}
-}
-
 /// Secrets per page of a list.
 const METADATA_PER_PAGE: u32 = 32;
 

@@ -22,6 +22,14 @@ impl Reconciled for ConfigMap {
         metrics.certificates_expire("ConfigMap", &uid, expiry);
         Ok(Duration::ZERO)
     }
+
+    fn triggers(
+        _store: &reflector::Store<Guarded<Self>>,
+        _context: &Arc<Context>,
+        _namespace: &str,
+    ) -> Vec<Trigger<Self>> {
+        Vec::new()
+    }
 }
 
 fn driver(objects: reflector::Store<Guarded<ConfigMap>>) -> Arc<Driver<ConfigMap>> {
@@ -88,9 +96,34 @@ async fn an_object_that_goes_while_it_is_reconciled_stays_forgotten() {
             writer.apply_watcher_event(&event);
         }
         memory.notify_one();
-        running.await.unwrap();
+        assert_eq!(running.await.unwrap() == Action::await_change(), goes);
         let metrics = driver.context.metrics.encode();
         let is_told = metrics.contains("seedbed_cert_not_after_seconds{");
         assert_eq!(is_told, !goes);
+    }
+}
+
+/// An event every millisecond for a second: all of them are taken in, at once if few objects are due, in batches otherwise.
+#[tokio::test(start_paused = true)]
+async fn a_controller_with_many_reconciles_is_polled_less_often() {
+    for (due, looks) in [(10, 1_000..=1_002), (1_000, 20..=22)] {
+        let reconciles = TaskTracker::new();
+        let _due: Vec<_> = (0..due).map(|_| reconciles.token()).collect();
+        let (sender, events) = futures::channel::mpsc::unbounded();
+        let watch = async move {
+            for _ in 0..1_000 {
+                tokio::time::sleep(Duration::from_millis(1)).await;
+                sender.unbounded_send(()).unwrap();
+            }
+        };
+        tokio::spawn(watch);
+        let (mut events, mut polls) = (events.count(), 0);
+        let controller = poll_fn(|context| {
+            polls += 1;
+            let ended = events.poll_unpin(context);
+            ended.map(|count| assert_eq!(count, 1_000))
+        });
+        paced(controller, reconciles).await;
+        assert!(looks.contains(&polls), "{polls} polls with {due} due");
     }
 }
