@@ -24,6 +24,10 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 /// Threads that run async tasks. Reconciles mostly wait, and each thread costs memory.
 const WORKER_THREADS: usize = 2;
 
+/// How long a blocking thread waits for more work. They take turns, so with tokio's ten seconds, all threads of a burst would
+/// stay for as long as reconciles go on, each with its stack and its cache of the allocator.
+const IDLE_THREAD: std::time::Duration = std::time::Duration::from_millis(100);
+
 /// The operator's async runtime.
 ///
 /// tokio starts blocking threads as needed. One must always be free to take over the async tasks of a thread that
@@ -32,6 +36,7 @@ pub fn executor() -> std::io::Result<tokio::runtime::Runtime> {
     open_more_files();
     tokio::runtime::Builder::new_multi_thread()
         .worker_threads(WORKER_THREADS)
+        .thread_keep_alive(IDLE_THREAD)
         .thread_name("seedbed")
         .enable_all()
         .build()
