@@ -13,7 +13,8 @@ use super::disk;
 use super::journal::Journal;
 use super::report::{TooManyFiles, files, kubelet_files};
 use crate::machine::{
-    AGENT_FOLDER, Change, MachinePod, Refusal, ReportedFile, etcd_folders, seen_folders,
+    AGENT_FOLDER, COMPONENT_KUBECONFIGS, Change, MachinePod, Refusal, ReportedFile, etcd_folders,
+    seen_folders,
 };
 use crate::pki::state::client_certificate;
 use crate::pki::{valid_since, valid_until};
@@ -167,10 +168,16 @@ fn check_certificate(path: &str, new: &[u8], now: Timestamp) -> Result<(), Refus
     }
 }
 
-/// Expiry of the certificates that static pods read at start, by path of their kubeconfigs.
+/// Expiry of the certificates that static pods read at start, by path of their kubeconfigs. Leaves out copies that no pod
+/// mounts.
 pub(super) fn read_once(found: &[ReportedFile]) -> BTreeMap<String, Timestamp> {
     let paths = found.iter().map(|file| &file.path);
-    let paths = paths.filter(|path| MachinePod::reading(path).is_some());
+    let is_mounted = |pod: MachinePod| {
+        let manifest = fs::read_to_string(disk::place(Path::new(&pod.manifest())));
+        !manifest.is_ok_and(|manifest| manifest.contains(COMPONENT_KUBECONFIGS))
+    };
+    let paths = paths.filter(|path| path.ends_with(".conf"));
+    let paths = paths.filter(|path| MachinePod::reading(path).is_some_and(is_mounted));
     let expiry = |path: &String| {
         let content = fs::read(disk::place(Path::new(path))).ok()?;
         let expires = valid_until(&certificate(path, &content)?)?;

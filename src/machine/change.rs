@@ -32,9 +32,10 @@ impl LackingFile {
     fn turn(&self) -> u8 {
         let mut ends = [".crt", ".key", ".conf"].into_iter();
         let expires = ends.any(|end| self.path.ends_with(end));
+        let is_copy = MachinePod::reading(&self.path).is_some();
         match self.path.as_str() {
             AGENT_MANIFEST => 1,
-            _ if expires && self.from.is_some() => 0,
+            _ if expires && self.from.is_some() && !is_copy => 0,
             _ => 2,
         }
     }
@@ -122,10 +123,16 @@ impl MachineReport {
     /// The `wanted` files that differ and need no restart. Returns them in turns: certificates that the machine has, then the
     /// agent's own manifest, then all others.
     ///
-    /// Leaves out edited files, and the other half of an edited pair.
+    /// Leaves out edited files, and the other half of an edited pair. Also leaves out the copy of a pod's kubeconfig while that
+    /// pod has another manifest, which may mount this path: the pod would start with a certificate that it never reloads.
     pub fn lacking<W: Borrow<WantedFile>>(&self, wanted: &[W]) -> Vec<LackingFile> {
+        let may_be_mounted = |file: &WantedFile| {
+            let pod = MachinePod::reading(&file.path).filter(|_| file.impact == Impact::Nothing);
+            let manifest = pod.map(MachinePod::manifest);
+            manifest.is_some_and(|path| self.outdated(wanted).iter().any(|old| old.path == path))
+        };
         let mut lacking = self.differing(wanted, |file, is_new| {
-            impact_on(&file.path, file.impact, is_new) <= Impact::Reload
+            impact_on(&file.path, file.impact, is_new) <= Impact::Reload && !may_be_mounted(file)
         });
         let first = lacking.iter().map(LackingFile::turn).min();
         lacking.retain(|file| Some(file.turn()) == first);
@@ -136,7 +143,8 @@ impl MachineReport {
     /// which could not be restored, and files of the user, which may have other readers.
     pub fn restarting<W: Borrow<WantedFile>>(&self, wanted: &[W]) -> Vec<LackingFile> {
         self.differing(wanted, |file, is_new| {
-            !is_new && file.impact < Impact::Machine && MachinePod::reading(&file.path).is_some()
+            let is_read = Impact::Nothing < file.impact && file.impact < Impact::Machine;
+            !is_new && is_read && MachinePod::reading(&file.path).is_some()
         })
     }
 
@@ -275,7 +283,7 @@ impl Change {
             return Err(Refusal::OtherMachine(machine.to_owned()));
         }
         let at = |path: &str| found.iter().find(|file| file.path == path);
-        let pods = Pods::of(|manifest| at(manifest).is_some());
+        let pods = Pods::of(|path| at(path).is_some());
         for (path, new) in &self.files {
             let (path, now) = (path.clone(), at(path));
             match impact_of(&path, certificates_dir, pods) {

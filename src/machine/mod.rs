@@ -42,7 +42,7 @@ pub use kubelet::{
     KUBELET_FLAGS, KUBELET_SOURCE, KubeletChange,
 };
 pub use overwrites::{Overwrites, Overwritten};
-pub use pod::{MachinePod, STATIC_PODS};
+pub use pod::{COMPONENT_KUBECONFIGS, MachinePod, STATIC_PODS};
 pub use readers::{AGENT_FOLDER, AGENT_MANIFEST, AGENT_STATE_FOLDER, SERVICES};
 pub use report::{
     MIN_FREE_SPACE, MachineReport, ReportedFile, RestartProgress, lasting, seen_folders,

@@ -7,6 +7,10 @@ use super::Impact;
 /// The kubelet's folder of static pods. It runs every file whose name has no leading dot, and ignores folders.
 pub const STATIC_PODS: &str = "/etc/kubernetes/manifests";
 
+/// The kubeconfigs that controller manager and scheduler mount, except in profile `Kubeadm`. They name files, which these pods
+/// read again when they change. At kubeadm's paths, there are then copies with these files embedded, for kubeadm's commands.
+pub const COMPONENT_KUBECONFIGS: &str = "/etc/kubernetes/components";
+
 /// A static pod. The order is that of restarts: each pod needs those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -50,8 +54,11 @@ impl MachinePod {
     pub fn reading(path: &str) -> Option<Self> {
         Some(match path {
             // Mounted as single files, so that a running pod never sees a new version.
-            "/etc/kubernetes/controller-manager.conf" => Self::ControllerManager,
-            "/etc/kubernetes/scheduler.conf" => Self::Scheduler,
+            "/etc/kubernetes/controller-manager.conf"
+            | "/etc/kubernetes/components/controller-manager.conf" => Self::ControllerManager,
+            "/etc/kubernetes/scheduler.conf" | "/etc/kubernetes/components/scheduler.conf" => {
+                Self::Scheduler
+            }
             "/etc/kubernetes/kube-apiserver/admission.yaml"
             | "/etc/kubernetes/kube-apiserver/audit-policy.yaml"
             | "/etc/kubernetes/kube-apiserver/authentication.yaml" => Self::ApiServer,

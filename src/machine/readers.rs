@@ -4,8 +4,8 @@
 //! apiserver, `cert_rotation.go` of client-go) and of etcd (`listener.go`).
 
 use super::{
-    BOOTSTRAP_KUBECONFIG, CONTAINERD_CONFIG, Impact, KUBELET_FILES, KUBELET_SOURCE, MachinePod,
-    NodeFile,
+    BOOTSTRAP_KUBECONFIG, COMPONENT_KUBECONFIGS, CONTAINERD_CONFIG, Impact, KUBELET_FILES,
+    KUBELET_SOURCE, MachinePod, NodeFile,
 };
 
 /// The agent's own manifest: the kubelet restarts the agent when it changes.
@@ -34,7 +34,7 @@ pub(super) fn services(rendered: &[NodeFile]) -> Vec<String> {
 
 /// Looks up the impact of all files that Seedbed has rendered for a machine.
 pub(super) fn classify(rendered: &mut [NodeFile], certificates_dir: &str) {
-    let pods = Pods::of(|manifest| rendered.iter().any(|file| file.path == manifest));
+    let pods = Pods::of(|path| rendered.iter().any(|file| file.path == path));
     for file in rendered {
         if let Some(impact) = impact_of(&file.path, certificates_dir, pods) {
             file.impact = impact;
@@ -47,22 +47,25 @@ pub(super) fn impact_of(path: &str, certificates_dir: &str, pods: Pods) -> Optio
     let below = path.strip_prefix(certificates_dir);
     let name = below.and_then(|below| below.strip_prefix('/'));
     let of_certificate = name.and_then(|name| certificate(name, pods));
-    of_certificate.or_else(|| other(path))
+    of_certificate.or_else(|| other(path, pods))
 }
 
-/// The static pods that the impact of some certificates depends on.
+/// The static pods that the impact of some files depends on.
 #[derive(Clone, Copy)]
 pub(super) struct Pods {
     controller_manager: bool,
     etcd: bool,
+    /// They have their kubeconfigs in [`COMPONENT_KUBECONFIGS`].
+    own_kubeconfigs: bool,
 }
 
 impl Pods {
-    /// `runs` says whether the machine has the manifest at this path.
-    pub(super) fn of(runs: impl Fn(&str) -> bool) -> Self {
+    /// `has` says whether the machine has a file at this path.
+    pub(super) fn of(has: impl Fn(&str) -> bool) -> Self {
         Self {
-            controller_manager: runs(&MachinePod::ControllerManager.manifest()),
-            etcd: runs(&MachinePod::Etcd.manifest()),
+            controller_manager: has(&MachinePod::ControllerManager.manifest()),
+            etcd: has(&MachinePod::Etcd.manifest()),
+            own_kubeconfigs: has(&format!("{COMPONENT_KUBECONFIGS}/scheduler.conf")),
         }
     }
 }
@@ -110,12 +113,17 @@ fn certificate(name: &str, pods: Pods) -> Option<Impact> {
 }
 
 /// Impact of any other file, by its path.
-fn other(path: &str) -> Option<Impact> {
+fn other(path: &str, pods: Pods) -> Option<Impact> {
     Some(match path {
         // For people, and for a kubelet that has no certificate yet.
         "/etc/kubernetes/admin.conf"
         | "/etc/kubernetes/super-admin.conf"
         | BOOTSTRAP_KUBECONFIG => Impact::Nothing,
+        "/etc/kubernetes/controller-manager.conf" | "/etc/kubernetes/scheduler.conf"
+            if pods.own_kubeconfigs =>
+        {
+            Impact::Nothing
+        }
         // The script runs at every start of the kubelet. An agent reads its certificates for each connection. The kubelet
         // restarts the agent for a new manifest, and nothing waits for that pod.
         "/etc/seedbed/etcd-guard"

@@ -49,11 +49,12 @@ pub(super) enum Command {
 }
 
 /// Commands for cloud-init. They first make sure that every file is there, with the right owner and mode, because cloud-init
-/// only logs what fails.
-pub(super) fn boot(contents: &Contents) -> Boot {
+/// only logs what fails. It writes the `given` files, and the line `copying` the others.
+pub(super) fn boot(contents: &Contents, given: &[&NodeFile], copying: Option<String>) -> Boot {
     let mut files: Vec<Command> = owners(contents).into_iter().collect();
     files.extend(special_modes(contents));
-    files.extend(all_files_written(contents));
+    files.extend(all_files_written(given));
+    files.extend(copying.map(Command::Line));
     let mut before_files = vec![hold_kubelet()];
     before_files.extend(remove_links(contents));
     Boot {
@@ -62,10 +63,11 @@ pub(super) fn boot(contents: &Contents) -> Boot {
     }
 }
 
-/// Commands for Ignition's script. By then, Ignition has written all files and disabled the kubelet.
-pub(super) fn script(contents: &Contents) -> Vec<Command> {
+/// Commands for Ignition's script. By then, Ignition has disabled the kubelet, and written all files but those of `copying`.
+pub(super) fn script(contents: &Contents, copying: Option<String>) -> Vec<Command> {
     let hidden = contents.machine.files.iter().filter_map(unhide);
-    let files = hidden.chain(special_modes(contents)).collect();
+    let files = hidden.chain(special_modes(contents));
+    let files = files.chain(copying.map(Command::Line)).collect();
     run(contents, files, Some(program(["rm", "-f", HOLD_FILE])))
 }
 
@@ -225,28 +227,30 @@ fn owners(contents: &Contents) -> Option<Command> {
 }
 
 /// The files in the order in which cloud-init writes them.
-pub(super) fn in_order(files: &[NodeFile]) -> Vec<&NodeFile> {
-    let mut files: Vec<&NodeFile> = files.iter().collect();
+pub(super) fn in_order<'a>(files: &[&'a NodeFile]) -> Vec<&'a NodeFile> {
+    let mut files = files.to_vec();
     files.sort_by_cached_key(|file| group(file));
     files
 }
 
-/// Groups similar files, because compression finds only repetitions within 32 KiB: certificates and keys first, then
-/// kubeconfigs.
+/// Groups similar files, because compression finds only repetitions within 32 KiB, and has one code per stretch of text:
+/// certificates and keys, kubeconfigs that embed them, the YAML of static pods, that of the kubelet, and then scripts and units.
 fn group(file: &NodeFile) -> u8 {
-    match file.path.rsplit('.').next() {
-        Some("crt" | "key" | "pub") => 0,
-        Some("conf") => 1,
-        _ => 2,
+    let name = file.path.strip_prefix("/etc/kubernetes/");
+    match (file.path.rsplit('.').next(), name) {
+        (Some("crt" | "key" | "pub"), _) => 0,
+        (_, Some(name)) if !name.contains('/') => 1,
+        (_, Some(_)) => 2,
+        _ if file.path.starts_with("/var/lib/kubelet/") => 3,
+        _ => 4,
     }
 }
 
 /// Checks that cloud-init has written all files. If it cannot write one, for example on a full disk, it only logs that and
 /// skips the rest. So it is enough to look for the last file of each of its two passes.
-fn all_files_written(contents: &Contents) -> Option<Command> {
+fn all_files_written(files: &[&NodeFile]) -> Option<Command> {
     let last = |deferred| {
-        let files = contents.machine.files.iter();
-        let files = files.filter(|file| is_deferred(file) == deferred);
+        let files = files.iter().filter(|file| is_deferred(file) == deferred);
         // Of equal elements, `max_by_key` returns the last.
         files.max_by_key(|file| group(file))
     };

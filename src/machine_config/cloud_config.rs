@@ -14,7 +14,7 @@ use super::boot::{Boot, Command, in_order, is_deferred};
 use crate::machine::NodeFile;
 
 /// Renders the document. It does not ask for a template language in its first line, so cloud-init leaves braces alone.
-pub(super) fn document(files: &[NodeFile], hostname: Option<&str>, boot: &Boot) -> String {
+pub(super) fn document(files: &[&NodeFile], hostname: Option<&str>, boot: &Boot) -> String {
     let mut text =
         String::with_capacity(2 * files.iter().map(|file| file.content.len()).sum::<usize>());
     text.push_str("#cloud-config\n");
@@ -40,14 +40,17 @@ pub(super) fn document(files: &[NodeFile], hostname: Option<&str>, boot: &Boot) 
 fn write_file(text: &mut String, file: &NodeFile) {
     text.push_str("- path: ");
     quoted(text, &file.path);
+    text.push('\n');
     // cloud-init ignores a mode of 0 and leaves the file readable for all, so `runcmd` sets that one.
     let mode = if file.mode == 0 { 0o400 } else { file.mode };
-    // cloud-init reads a string as octal, but a number as decimal.
-    let _ = write!(text, "\n  permissions: \"{mode:04o}\"\n  owner: ");
-    quoted(text, &file.owner);
-    text.push('\n');
+    // Defaults are left out to save room. cloud-init reads a string as octal, but a number as decimal.
+    if mode != 0o644 {
+        let _ = writeln!(text, "  permissions: \"{mode:04o}\"");
+    }
     if is_deferred(file) {
-        text.push_str("  defer: true\n");
+        text.push_str("  owner: ");
+        quoted(text, &file.owner);
+        text.push_str("\n  defer: true\n");
     }
     match inline(&file.content) {
         Some(content) => block(text, content),

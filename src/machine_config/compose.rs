@@ -99,10 +99,10 @@ mod tests {
             let contents = machine_contents(&control_plane, machine, &founding, &cluster, &leaves);
             let contents = contents.unwrap();
             let hostname = contents.hostname.as_deref();
-            let text = cloud_config::document(&[], hostname, &boot::boot(&contents));
+            let text = cloud_config::document(&[], hostname, &boot::boot(&contents, &[], None));
             let keys = format!("#cloud-config\nhostname: \"{NAME}\"\nfqdn: \"{NAME}\"\n");
             assert_eq!(text.starts_with(&keys), is_set, "{text}");
-            let text = ignition::document(&[], hostname, &boot::script(&contents));
+            let text = ignition::document(&[], hostname, &boot::script(&contents, None));
             assert_eq!(text.contains("\"/etc/hostname\""), is_set, "{text}");
         }
     }

@@ -27,14 +27,14 @@ const WAIT: &str = "[Service]\nExecStartPre=/bin/sleep infinity\nTimeoutStartSec
 
 /// Renders the document in ASCII. Contents that stay mostly readable are percent-encoded, because base64 would hide what
 /// files have in common from the compression. `name` is the hostname to set.
-pub(super) fn document(files: &[NodeFile], name: Option<&str>, commands: &[Command]) -> String {
+pub(super) fn document(files: &[&NodeFile], name: Option<&str>, commands: &[Command]) -> String {
     let path = format!("{FIRST_BOOT_FOLDER}/run.sh");
     let script = NodeFile::new(path, 0o700, script(commands));
     let mut text =
         format!("{{\n\"ignition\": {{\"version\": \"{VERSION}\"}},\n\"storage\": {{\"files\": [");
     let hostname = name.map(|name| NodeFile::new(HOSTNAME, 0o644, format!("{name}\n")));
     let hostname = hostname.filter(|_| files.iter().all(|file| file.path != HOSTNAME));
-    let all = files.iter().chain(&hostname).chain([&script]);
+    let all = files.iter().copied().chain(&hostname).chain([&script]);
     for (index, file) in all.enumerate() {
         text.push_str(if index == 0 { "\n" } else { ",\n" });
         write_file(&mut text, file);
@@ -182,7 +182,7 @@ mod tests {
     #[test]
     fn a_kubelet_that_its_image_starts_waits_for_the_end_of_the_script() {
         let contents = Contents::new(Vec::new(), Additions::default()).unwrap();
-        let commands = boot::script(&contents);
+        let commands = boot::script(&contents, None);
         let config: Value = serde_json::from_str(&document(&[], None, &commands)).unwrap();
         let kubelet = &config["systemd"]["units"][0];
         let hold = &kubelet["dropins"][0];

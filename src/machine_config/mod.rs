@@ -5,11 +5,13 @@
 //!
 //! `compose`, `etcd_machine` and `worker` collect what goes into a machine config, one for each kind of machine.
 //! `cloud_config` and `ignition` render the two formats; a new format is a file beside them. `boot` has the commands of the
-//! first boot, `guard` the script that protects etcd's data at every start, and `paths` the paths that users may not write.
+//! first boot, `copies` the files that it derives from others, `guard` the script that protects etcd's data at every start, and
+//! `paths` the paths that users may not write.
 
 mod boot;
 mod cloud_config;
 mod compose;
+mod copies;
 mod etcd_machine;
 mod guard;
 mod ignition;
@@ -174,14 +176,16 @@ impl Contents {
     /// Renders the user data. Fails if it exceeds `size_budget_bytes` as stored.
     pub fn assemble(&self, size_budget_bytes: usize) -> Result<MachineConfig, MachineConfigError> {
         let (files, hostname) = (&self.machine.files, self.hostname.as_deref());
+        let (given, copying) = copies::split(files);
         let (format, stored) = match self.format {
             MachineConfigFormat::CloudConfig => {
-                let document = cloud_config::document(files, hostname, &boot::boot(self));
+                let boot = boot::boot(self, &given, copying);
+                let document = cloud_config::document(&given, hostname, &boot);
                 let stored = stored::cloud_config(document, size_budget_bytes);
                 (CLOUD_CONFIG_FORMAT, stored)
             }
             MachineConfigFormat::Ignition => {
-                let document = ignition::document(files, hostname, &boot::script(self));
+                let document = ignition::document(&given, hostname, &boot::script(self, copying));
                 let stored = ignition::store(document, size_budget_bytes);
                 (IGNITION_FORMAT, stored)
             }
@@ -189,7 +193,7 @@ impl Contents {
         let user_data = stored.map_err(|size| MachineConfigError::TooLarge {
             size,
             budget: size_budget_bytes,
-            largest: largest(files),
+            largest: largest(&given),
         })?;
         let hash = |file: &NodeFile| (file.path.clone(), file.content.sha256().to_owned());
         Ok(MachineConfig {
@@ -202,7 +206,7 @@ impl Contents {
     }
 }
 
-fn largest(files: &[NodeFile]) -> Vec<Contributor> {
+fn largest(files: &[&NodeFile]) -> Vec<Contributor> {
     let mut all: Vec<_> = files
         .iter()
         .map(|file| Contributor {

@@ -5,6 +5,7 @@ use k8s_openapi::api::core::v1::Pod;
 use super::ManifestError;
 use super::apiserver::{pod_ranges, service_ranges};
 use super::args::{BaseArgs, command_args, last_value};
+use super::place::mounted_kubeconfig;
 use super::pod::{Probes, StaticPod, merge_envs, probe_host};
 use super::volumes::Volumes;
 use crate::crd::Arg;
@@ -86,9 +87,10 @@ pub(super) fn volumes(
     machine: &Machine,
 ) -> Result<Volumes, UnsupportedVersion> {
     let component = &control_plane.controller_manager;
+    let kubeconfig = mounted_kubeconfig("controller-manager", control_plane.profile);
     let mut volumes = Volumes::default()
         .folder("k8s-certs", &control_plane.certificates_dir, true)
-        .file("kubeconfig", KUBECONFIG)
+        .file("kubeconfig", kubeconfig, KUBECONFIG)
         .ca_certificates(&machine.ca_directories);
     if let Some(usual) = versions::release(control_plane.version)?.flex_volumes {
         // Writable, because drivers reach their storage through sockets in this folder.

@@ -7,7 +7,9 @@ use super::args::BaseArgs;
 use super::controller_manager::SIGNING_CERTIFICATE;
 use super::kubeconfig::{KubeconfigCa, KubeconfigClient, client_kubeconfig};
 use super::os_preparation::Prepared;
-use super::place::{HEALTHCHECK_CLIENT, Place, component_folder, place};
+use super::place::{
+    HEALTHCHECK_CLIENT, Place, component_folder, kubeadm_kubeconfig, mounted_kubeconfig, place,
+};
 use super::pod::to_manifest;
 use super::{
     ArgOwner, ManifestError, agent, api_server_files, apiserver, controller_manager,
@@ -24,8 +26,6 @@ use crate::pki::{
 use crate::versions::{self, Component};
 use crate::yaml::to_yaml;
 
-/// Directory of the kubeconfigs.
-const KUBERNETES_DIR: &str = "/etc/kubernetes";
 const KUBELET_DIR: &str = "/var/lib/kubelet";
 
 /// Every file of `machine`, sorted by path, with kubeadm's modes, but without the user's own files (`machineConfig.files`).
@@ -215,11 +215,12 @@ impl Renderer<'_> {
             Profile::Kubeadm => KubeconfigCa::Embedded(&self.cluster.ca.certificate_pem),
             Profile::Standard | Profile::Hardened => KubeconfigCa::File(&file),
         };
-        self.kubeconfig(name, server, ca, spec, KubeconfigClient::Embedded(client))
+        let (path, user) = (kubeadm_kubeconfig(name), KubeconfigClient::Embedded(client));
+        self.kubeconfig(path, server, ca, spec, user)
     }
 
     /// A kubeconfig and the files that it refers to. The pod mounts their whole folder: if it mounted a single file, it
-    /// would never see its replacement.
+    /// would never see its replacement. `kubeadm certs` reads only kubeconfigs that embed everything, so it gets a copy.
     fn component(
         &self,
         name: &str,
@@ -230,10 +231,16 @@ impl Renderer<'_> {
         let folder = component_folder(&self.control_plane.certificates_dir, name);
         let (ca, own) = (format!("{folder}/ca.crt"), format!("{folder}/client"));
         let (trust, user) = (KubeconfigCa::File(&ca), KubeconfigClient::Files(&own));
-        let pki = PkiFolder(&folder);
+        let (pki, ca_pem) = (PkiFolder(&folder), &self.cluster.ca.certificate_pem);
+        let mounted = mounted_kubeconfig(name, self.control_plane.profile);
+        let (ca, pair) = (
+            KubeconfigCa::Embedded(ca_pem),
+            KubeconfigClient::Embedded(client),
+        );
         let mut files = vec![
-            self.kubeconfig(name, server, trust, spec, user)?,
-            pki.file("ca.crt", 0o644, &self.cluster.ca.certificate_pem),
+            self.kubeconfig(mounted, server, trust, spec, user)?,
+            self.kubeconfig(kubeadm_kubeconfig(name), server, ca, spec, pair)?,
+            pki.file("ca.crt", 0o644, ca_pem),
         ];
         files.extend(pki.pair("client", client));
         Ok(files)
@@ -241,14 +248,13 @@ impl Renderer<'_> {
 
     fn kubeconfig(
         &self,
-        name: &str,
+        path: String,
         server: &HostPort,
         ca: KubeconfigCa<'_>,
         spec: &CertSpec,
         client: KubeconfigClient<'_>,
     ) -> Result<NodeFile, ManifestError> {
         let text = client_kubeconfig(self.control_plane, server, ca, spec, client)?;
-        let path = format!("{KUBERNETES_DIR}/{name}.conf");
         Ok(NodeFile::new(path, 0o600, text))
     }
 

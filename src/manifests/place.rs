@@ -2,6 +2,7 @@
 
 use super::kubelet::SERVING_CERTIFICATE;
 use crate::domain::{ControlPlane, Profile};
+use crate::machine::COMPONENT_KUBECONFIGS;
 use crate::pki::Leaf;
 
 /// The etcd client certificate for `etcdctl` and kubeadm.
@@ -20,7 +21,8 @@ pub(super) enum Place {
     LocalKubeconfig(&'static str),
     /// Embedded in a kubeconfig for the control plane's endpoint.
     EndpointKubeconfig(&'static str),
-    /// In the [`component_folder`], to which the kubeconfig with this name refers. It is for the machine's own API server.
+    /// In the [`component_folder`], to which the [`mounted_kubeconfig`] with this name refers. It is for the machine's own API
+    /// server.
     Component(&'static str),
     /// In the agent's own folder, with its other files.
     Agent,
@@ -50,6 +52,21 @@ pub(super) fn place(leaf: Leaf, control_plane: &ControlPlane) -> Place {
         Leaf::KubeletKubeconfig => Place::LocalKubeconfig("kubelet"),
         Leaf::KubeletServer => Place::Pair(SERVING_CERTIFICATE),
         Leaf::Agent => Place::Agent,
+    }
+}
+
+/// Where kubeadm has the kubeconfig with this name.
+pub(super) fn kubeadm_kubeconfig(name: &str) -> String {
+    format!("/etc/kubernetes/{name}.conf")
+}
+
+/// The kubeconfig on the machine that a component's pod mounts.
+pub(super) fn mounted_kubeconfig(component: &str, profile: Profile) -> String {
+    match profile {
+        Profile::Kubeadm => kubeadm_kubeconfig(component),
+        Profile::Standard | Profile::Hardened => {
+            format!("{COMPONENT_KUBECONFIGS}/{component}.conf")
+        }
     }
 }
 

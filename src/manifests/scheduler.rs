@@ -4,6 +4,7 @@ use k8s_openapi::api::core::v1::Pod;
 
 use super::ManifestError;
 use super::args::{BaseArgs, command_args, last_value};
+use super::place::mounted_kubeconfig;
 use super::pod::{Probes, StaticPod, merge_envs, probe_host};
 use super::volumes::Volumes;
 use crate::domain::ControlPlane;
@@ -51,7 +52,8 @@ pub(super) fn base_args() -> BaseArgs {
 
 /// The host paths that the scheduler mounts.
 pub(super) fn volumes(control_plane: &ControlPlane) -> Volumes {
+    let kubeconfig = mounted_kubeconfig("scheduler", control_plane.profile);
     Volumes::default()
-        .file("kubeconfig", KUBECONFIG)
+        .file("kubeconfig", kubeconfig, KUBECONFIG)
         .extra(&control_plane.scheduler.extra_volumes)
 }

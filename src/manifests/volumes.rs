@@ -34,9 +34,15 @@ impl Volumes {
         self
     }
 
-    /// Mounts a file of the node read-only at the same path in the container.
-    pub(super) fn file(mut self, name: &str, path: &str) -> Self {
-        self.insert(name.to_owned(), path, true, "FileOrCreate");
+    /// Mounts a file of the node read-only at `mount_path` in the container.
+    pub(super) fn file(mut self, name: &str, host_path: String, mount_path: &str) -> Self {
+        let mount = Mount {
+            host_path,
+            mount_path: mount_path.to_owned(),
+            read_only: true,
+            path_type: "FileOrCreate",
+        };
+        self.0.insert(name.to_owned(), mount);
         self
     }
 

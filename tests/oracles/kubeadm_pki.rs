@@ -314,7 +314,7 @@ fn other_validities() {
 }
 
 /// Without the key of the etcd CA, kubeadm takes the CA for an external one, and expects all certificates that it would have
-/// signed.
+/// signed. It reads only kubeconfigs that embed their certificates. Needs root.
 #[test]
 fn check_expiration_finds_every_certificate_of_a_machine() {
     let kubeadm = testbed::build::program(testbed::Component::Kubernetes, "kubeadm")
@@ -322,41 +322,37 @@ fn check_expiration_finds_every_certificate_of_a_machine() {
     for spec in [
         "profile: Kubeadm",
         "profile: Standard",
+        "profile: Hardened",
         "{profile: Standard, certificates: {caKeysOnNodes: All}}",
+        "{profile: Standard, certificates: {caKeysOnNodes: None}}",
     ] {
-        let mut control_plane = control_plane(spec);
+        let control_plane = control_plane(spec);
         let (cluster, leaves) = issued(&control_plane);
         let machine = &control_plane.machines[0];
         let founding = InitialCluster::alone(machine);
         let files = machine_files(&control_plane, machine, &founding, &cluster, &leaves);
-        let below = |file: NodeFile| {
-            let name = file.path.strip_prefix("/etc/kubernetes/pki/")?;
-            let text = String::from_utf8(file.content.to_vec()).expect("PEM");
-            Some((name.to_owned(), text))
-        };
-        let files: Files = files
-            .expect("files")
-            .into_iter()
-            .filter_map(below)
-            .collect();
-        let scratch = tempfile::tempdir().expect("a folder");
-        write(&mut control_plane, &files, scratch.path());
-        let config = scratch.path().join("kubeadm.yaml");
-        let machine = &control_plane.machines[0];
-        let text = kubeadm_config::kubeadm_config(&control_plane, machine);
-        std::fs::write(&config, text).expect("configuration");
+        let root = tempfile::tempdir().expect("a folder");
+        let config = kubeadm_config::kubeadm_config(&control_plane, machine);
+        let config = NodeFile::new("/kubeadm.yaml", 0o600, config);
+        for file in files.expect("files").into_iter().chain([config]) {
+            let path = root.path().join(&file.path[1..]);
+            std::fs::create_dir_all(path.parent().expect("a parent")).expect("a folder");
+            std::fs::write(path, &*file.content).expect("written");
+        }
         let output = Command::new(&kubeadm)
             .env_clear()
             .args(["certs", "check-expiration", "--kubeconfig=/nowhere"])
-            .arg("--config")
-            .arg(&config)
+            .args(["--config=/kubeadm.yaml", "--rootfs"])
+            .arg(root.path())
             .output()
             .expect("kubeadm runs");
         let said =
             String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success(), "{spec}: {said}");
         let missing = said.lines().filter(|line| line.starts_with("!MISSING!"));
-        let missing: Vec<&str> = missing.filter(|line| !line.contains(".conf")).collect();
+        let missing: Vec<&str> = missing
+            .filter(|line| !line.contains("admin.conf"))
+            .collect();
         assert!(
             missing.is_empty() && said.contains("etcd-peer"),
             "{spec}: {said}"

@@ -37,7 +37,8 @@ for entry in files:
     assert all(isinstance(value, (str, bool)) for value in entry.values()), entry
 with open(os.path.join(folder, "files.json"), "w") as file:
     shown = ("path", "permissions", "owner", "defer")
-    json.dump([{key: entry.get(key) for key in shown} for entry in files], file)
+    defaults = {"permissions": "%04o" % cc_write_files.DEFAULT_PERMS, "owner": "root:root"}
+    json.dump([{key: (defaults | entry).get(key) for key in shown} for entry in files], file)
 
 if disk:
     os.chroot(disk[0])

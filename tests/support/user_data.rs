@@ -35,13 +35,23 @@ pub enum Command {
 #[serde(deny_unknown_fields)]
 pub struct Entry {
     pub path: String,
+    #[serde(default = "default_permissions")]
     pub permissions: String,
+    #[serde(default = "default_owner")]
     pub owner: String,
     #[serde(default)]
     pub encoding: Option<String>,
     pub content: String,
     #[serde(default)]
     pub defer: bool,
+}
+
+fn default_permissions() -> String {
+    "0644".to_owned()
+}
+
+fn default_owner() -> String {
+    "root:root".to_owned()
 }
 
 impl Entry {
@@ -75,10 +85,39 @@ pub fn document(user_data: &[u8]) -> String {
     document
 }
 
-/// User data, read by a YAML 1.2 parser.
+/// User data, read by a YAML 1.2 parser. Its files include the kubeconfigs that `runcmd` copies.
 pub fn parse(user_data: &[u8]) -> CloudConfig {
     let document = document(user_data);
     assert!(document.is_ascii());
     assert!(document.starts_with("#cloud-config\n"), "first line");
-    serde_saphyr::from_str(&document).unwrap_or_else(|error| panic!("{error}\n{document}"))
+    let mut config: CloudConfig =
+        serde_saphyr::from_str(&document).unwrap_or_else(|error| panic!("{error}\n{document}"));
+    let copies =
+        |command: &Command| matches!(command, Command::Line(line) if line.contains("base64 -w0"));
+    if config.runcmd.iter().any(copies) {
+        let files = &config.write_files;
+        let copies: Vec<Entry> = files.iter().filter_map(|file| copy(file, files)).collect();
+        config.write_files.extend(copies);
+    }
+    config
+}
+
+/// The copy of a component's kubeconfig, with the files embedded that it names. `None`: this is another file.
+fn copy(original: &Entry, files: &[Entry]) -> Option<Entry> {
+    let name = original.path.strip_prefix("/etc/kubernetes/components/")?;
+    let embed = |line: &str| {
+        let embedded = line.split_once(": ").and_then(|(key, path)| {
+            let file = files.iter().find(|file| file.path == path)?;
+            Some(format!("{key}-data: {}\n", STANDARD.encode(file.bytes())))
+        });
+        embedded.unwrap_or_else(|| format!("{line}\n"))
+    };
+    Some(Entry {
+        path: format!("/etc/kubernetes/{name}"),
+        permissions: "0600".to_owned(),
+        owner: default_owner(),
+        encoding: None,
+        content: original.content.lines().map(embed).collect(),
+        defer: false,
+    })
 }

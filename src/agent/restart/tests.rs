@@ -298,6 +298,9 @@ fn a_kubeconfig_that_no_api_server_takes_is_refused() {
     assert_eq!(machine.report().certificates, told);
     let refused = give(5, "from an older backup").unwrap_err();
     assert!(refused.contains("is newer here"), "{refused}");
+    let mounts_another = "path: /etc/kubernetes/components/controller-manager.conf";
+    fs::write(machine.place(MANAGER), mounts_another).unwrap();
+    assert!(machine.report().certificates.is_empty(), "nobody reads it");
 }
 
 #[test]

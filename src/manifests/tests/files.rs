@@ -46,7 +46,9 @@ const COMMON: [&str; 27] = [
     "/etc/kubernetes/scheduler.conf",
 ];
 
-const STANDARD_ONLY: [&str; 8] = [
+const STANDARD_ONLY: [&str; 10] = [
+    "/etc/kubernetes/components/controller-manager.conf",
+    "/etc/kubernetes/components/scheduler.conf",
     "/etc/kubernetes/kube-apiserver/encryption.yaml",
     "/etc/kubernetes/pki/ca-signing.crt",
     "/etc/kubernetes/pki/controller-manager/ca.crt",

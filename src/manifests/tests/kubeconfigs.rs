@@ -77,7 +77,9 @@ fn kubeconfigs_of_components_name_files_that_their_pods_see() {
             "/etc/kubernetes/pki/scheduler",
         ),
     ] {
-        let (kubeconfig, text) = read(&control_plane, name);
+        let (_, copy) = read(&control_plane, name);
+        assert_eq!(copy.matches("-data: ").count(), 3, "{copy}");
+        let (kubeconfig, text) = read(&control_plane, &format!("components/{name}"));
         assert!(!text.contains("-data:"), "{text}");
         let (cluster, user) = (
             &kubeconfig["clusters"][0]["cluster"],
@@ -97,6 +99,9 @@ fn kubeconfigs_of_components_name_files_that_their_pods_see() {
             assert_eq!(files[path.as_str().unwrap()], content, "{name}");
         }
         let pod = pod(&control_plane, &format!("kube-{name}"));
+        let mounted = format!("/etc/kubernetes/components/{name}.conf");
+        let mut volumes = pod["spec"]["volumes"].as_array().unwrap().iter();
+        assert!(volumes.any(|volume| volume["hostPath"]["path"] == mounted));
         let mounts = pod["spec"]["containers"][0]["volumeMounts"].as_array();
         let mut mounts = mounts.unwrap().iter();
         let mount = mounts.find(|mount| mount["mountPath"] == folder);

@@ -105,21 +105,11 @@ pub fn check_reads(cluster: &Cluster<'_>, machine: &Machine) -> Result<()> {
     worker::wait_node(cluster, machine)?;
     let read = |arguments: &[&str]| machine.exec(&[&["kubeadm"], arguments].concat());
 
-    // kubeadm does not support kubeconfigs that refer to files. Those of profile Kubeadm embed everything.
-    let is_embedded = machine.file("/etc/kubernetes/admin.conf").exists();
-    match read(&["certs", "check-expiration", KUBECONFIG]) {
-        Ok(text) => ensure!(
-            is_embedded && text.contains("etcd-healthcheck-client"),
-            "{text}"
-        ),
-        Err(error) => {
-            let why = format!("{error:#}");
-            ensure!(
-                !is_embedded && why.contains("does not have an embedded"),
-                "{why}"
-            );
-        }
-    }
+    let text = read(&["certs", "check-expiration", KUBECONFIG])?;
+    // Only profile Kubeadm gives machines the kubeconfigs of administrators.
+    let missing = |line: &str| line.starts_with("!MISSING!") && !line.contains("admin.conf");
+    let is_whole = text.contains("scheduler.conf") && !text.lines().any(missing);
+    ensure!(is_whole, "{text}");
     read(&["token", "list", KUBECONFIG])?;
     read(&["upgrade", "plan", VERSION, KUBECONFIG])?;
 
@@ -170,9 +160,11 @@ fn is_expected(line: &str, encrypts: bool) -> bool {
         "name: apiserver-config",
     ]);
     // In profile Standard, API servers get time to finish their requests, and controller managers sign with another file than
-    // the one for trust.
+    // the one for trust. They and the schedulers mount kubeconfigs of their own.
     line.starts_with("-  terminationGracePeriodSeconds: ")
         || line.contains("--cluster-signing-cert-file=")
+        || (has(&["path: /etc/kubernetes/"])
+            && has(&["/controller-manager.conf", "/scheduler.conf"]))
         || (line.starts_with('+') && mounted)
         || (!encrypts && (mounted || configured))
 }

@@ -3,8 +3,8 @@
 
 use seedbed::domain::InitialClusterState;
 use seedbed::machine::{
-    Change, Difference, FileContent, Impact, MachineReport, MachineSpec, ReportedFile, WantedFile,
-    restart_steps,
+    Change, Difference, FileContent, Impact, LackingFile, MachineReport, MachineSpec, ReportedFile,
+    WantedFile, restart_steps,
 };
 use serde_json::json;
 
@@ -12,7 +12,9 @@ use super::{golden, machine};
 
 const PKI: &str = "/etc/kubernetes/pki";
 
-const ADDED: [&str; 8] = [
+const ADDED: [&str; 10] = [
+    "/etc/kubernetes/components/controller-manager.conf",
+    "/etc/kubernetes/components/scheduler.conf",
     "/etc/kubernetes/kube-apiserver/encryption.yaml",
     "/etc/kubernetes/pki/ca-signing.crt",
     "/etc/kubernetes/pki/controller-manager/ca.crt",
@@ -99,10 +101,37 @@ fn an_agent_brings_new_files_first_and_then_restarts_three_pods() {
     let steps = restart_steps(restarting.iter().map(|file| file.path.as_str()), true);
     let steps: Vec<String> = steps.iter().map(ToString::to_string).collect();
     let expected = [
-        "write /etc/kubernetes/controller-manager.conf, /etc/kubernetes/scheduler.conf",
         "restart kube-apiserver",
         "restart kube-controller-manager",
         "restart kube-scheduler",
     ];
     assert_eq!(steps, expected);
+}
+
+/// Until it restarts, a pod mounts the path of the copy. It would never reload the certificate that is embedded there.
+#[test]
+fn the_copy_of_a_kubeconfig_follows_the_manifest_of_its_pod_and_restarts_nothing() {
+    let (now, before) = machines();
+    let (wanted, old) = (now.seen_files(PKI), report(&before).files);
+    let copy = "/etc/kubernetes/scheduler.conf";
+    let manifest = "/etc/kubernetes/manifests/kube-scheduler.yaml";
+    let with_old = |paths: &[&str]| {
+        let mut found = report(&now);
+        found.files.retain(|file| !paths.contains(&&*file.path));
+        let old = old.iter().filter(|file| paths.contains(&&*file.path));
+        found.files.extend(old.cloned());
+        found
+    };
+    let paths = |files: Vec<LackingFile>| Vec::from_iter(files.into_iter().map(|file| file.path));
+
+    let found = with_old(&[copy, manifest]);
+    assert!(found.lacking(&wanted).is_empty());
+    assert_eq!(paths(found.restarting(&wanted)), [manifest]);
+
+    let found = with_old(&[copy]);
+    assert!(found.restarting(&wanted).is_empty());
+    let change = Change::new("cp-1", &found.lacking(&wanted), &now);
+    assert_eq!(Vec::from_iter(change.files.keys()), [copy]);
+    assert_eq!(change.check("cp-1", PKI, &found.files, &[]), Ok(()));
+    assert!(change.check("cp-1", PKI, &old, &[]).is_err());
 }

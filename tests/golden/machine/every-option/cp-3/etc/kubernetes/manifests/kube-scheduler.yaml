@@ -82,7 +82,7 @@ spec:
       type: DirectoryOrCreate
     name: audit
   - hostPath:
-      path: /etc/kubernetes/scheduler.conf
+      path: /etc/kubernetes/components/scheduler.conf
       type: FileOrCreate
     name: kubeconfig
   - hostPath:

@@ -82,7 +82,7 @@ spec:
       type: DirectoryOrCreate
     name: k8s-certs
   - hostPath:
-      path: /etc/kubernetes/controller-manager.conf
+      path: /etc/kubernetes/components/controller-manager.conf
       type: FileOrCreate
     name: kubeconfig
 status: {}

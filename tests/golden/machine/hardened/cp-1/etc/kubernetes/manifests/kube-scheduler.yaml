@@ -70,7 +70,7 @@ spec:
       type: RuntimeDefault
   volumes:
   - hostPath:
-      path: /etc/kubernetes/scheduler.conf
+      path: /etc/kubernetes/components/scheduler.conf
       type: FileOrCreate
     name: kubeconfig
   - hostPath:
