@@ -54,7 +54,7 @@ pub struct Account {
     pub of_kubelet: Vec<LackingFile>,
     /// A reloaded file that somebody has edited, if the agent leaves the edit alone, and how it differs.
     pub kept_edit: Option<String>,
-    /// The first expiry of a certificate in `restarting` that the machine still uses.
+    /// The first expiry of a certificate that a static pod uses until it restarts.
     pub expires: Option<Timestamp>,
     /// Progress of the last change that restarts something.
     pub last_restart: Option<RestartProgress>,
@@ -168,7 +168,13 @@ impl Wanted {
         // Most machines have all files.
         let outdated = left.outdated(&self.files);
         let restarting = left.restarting(&outdated);
-        let expiry = |file: &LackingFile| report.certificates.get(&file.path).copied();
+        // A pod with an older manifest may still read what is to become the copy of its kubeconfig.
+        let copies = outdated
+            .iter()
+            .filter(|file| file.impact == Impact::Nothing);
+        let read = restarting.iter().map(|file| &file.path);
+        let read = read.chain(copies.map(|file| &file.path));
+        let expires = read.filter_map(|path| report.certificates.get(path)).min();
         let mut reloaded = deviations
             .iter()
             .filter(|file| file.impact <= Impact::Reload);
@@ -180,7 +186,7 @@ impl Wanted {
             deviations,
             lacking: left.lacking(&outdated),
             locked_out: report.locked_out(),
-            expires: restarting.iter().filter_map(expiry).min(),
+            expires: expires.copied(),
             restarting,
             of_kubelet: left.of_kubelet(&outdated),
             kept_edit,

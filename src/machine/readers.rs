@@ -55,17 +55,18 @@ pub(super) fn impact_of(path: &str, certificates_dir: &str, pods: Pods) -> Optio
 pub(super) struct Pods {
     controller_manager: bool,
     etcd: bool,
-    /// They have their kubeconfigs in [`COMPONENT_KUBECONFIGS`].
-    own_kubeconfigs: bool,
+    /// Whether controller manager and scheduler have their kubeconfigs in [`COMPONENT_KUBECONFIGS`].
+    own_kubeconfigs: (bool, bool),
 }
 
 impl Pods {
     /// `has` says whether the machine has a file at this path.
     pub(super) fn of(has: impl Fn(&str) -> bool) -> Self {
+        let own = |name: &str| has(&format!("{COMPONENT_KUBECONFIGS}/{name}.conf"));
         Self {
             controller_manager: has(&MachinePod::ControllerManager.manifest()),
             etcd: has(&MachinePod::Etcd.manifest()),
-            own_kubeconfigs: has(&format!("{COMPONENT_KUBECONFIGS}/scheduler.conf")),
+            own_kubeconfigs: (own("controller-manager"), own("scheduler")),
         }
     }
 }
@@ -119,11 +120,9 @@ fn other(path: &str, pods: Pods) -> Option<Impact> {
         "/etc/kubernetes/admin.conf"
         | "/etc/kubernetes/super-admin.conf"
         | BOOTSTRAP_KUBECONFIG => Impact::Nothing,
-        "/etc/kubernetes/controller-manager.conf" | "/etc/kubernetes/scheduler.conf"
-            if pods.own_kubeconfigs =>
-        {
-            Impact::Nothing
-        }
+        // Copies, for kubeadm's commands.
+        "/etc/kubernetes/controller-manager.conf" if pods.own_kubeconfigs.0 => Impact::Nothing,
+        "/etc/kubernetes/scheduler.conf" if pods.own_kubeconfigs.1 => Impact::Nothing,
         // The script runs at every start of the kubelet. An agent reads its certificates for each connection. The kubelet
         // restarts the agent for a new manifest, and nothing waits for that pod.
         "/etc/seedbed/etcd-guard"

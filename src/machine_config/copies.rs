@@ -6,36 +6,37 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-use crate::machine::{COMPONENT_KUBECONFIGS, MachinePod, NodeFile};
+use crate::machine::{COMPONENT_KUBECONFIGS, NodeFile};
 
-/// The files to put into user data, and a line of shell that writes the others. There is no such line unless it writes
-/// exactly these files.
+const NAMES: [&str; 2] = ["controller-manager.conf", "scheduler.conf"];
+
+/// The files to put into user data, and a line of shell that writes the others. A copy is left to that line only if it
+/// would write exactly this file.
 pub(super) fn split(files: &[NodeFile]) -> (Vec<&NodeFile>, Option<String>) {
-    let originals = files.iter().filter_map(|file| {
-        let name = file.path.strip_prefix(COMPONENT_KUBECONFIGS)?;
-        Some((name.strip_prefix('/')?, file))
-    });
-    let copy = |(name, original): (&str, &NodeFile)| {
-        // Otherwise it is a file of the user.
-        MachinePod::reading(&original.path)?;
+    let copy = |name: &&str| {
+        let original = at(files, &format!("{COMPONENT_KUBECONFIGS}/{name}"))?;
         let copy = at(files, &format!("/etc/kubernetes/{name}"))?;
         let text = embedding(std::str::from_utf8(&original.content).ok()?, files)?;
         let is_same = (copy.mode, copy.owner.as_str()) == (0o600, "root:root");
         (is_same && *copy.content == *text.as_bytes()).then_some(copy.path.as_str())
     };
-    let copies: Vec<&str> = originals
-        .map(copy)
-        .collect::<Option<_>>()
-        .unwrap_or_default();
+    let copies = NAMES.iter().filter_map(|name| Some((*name, copy(name)?)));
+    let (names, copies): (Vec<&str>, Vec<&str>) = copies.unzip();
     let given = files.iter().filter(|file| !copies.contains(&&*file.path));
-    (given.collect(), (!copies.is_empty()).then(command))
+    (
+        given.collect(),
+        (!names.is_empty()).then(|| command(&names)),
+    )
 }
 
 /// For each line that ends in a path, GNU sed runs a shell that prints the line with the file's content.
-fn command() -> String {
-    let embed = r#"s|(.*): (/.*)|echo "\1-data: $(base64 -w0 \2)"|e"#;
+fn command(names: &[&str]) -> String {
+    let (names, embed) = (
+        names.join(" "),
+        r#"s|(.*): (/.*)|echo "\1-data: $(base64 -w0 \2)"|e"#,
+    );
     format!(
-        "(umask 77; cd {COMPONENT_KUBECONFIGS}; for file in *; do sed -E '{embed}' $file >../$file; done)"
+        "(umask 77; cd {COMPONENT_KUBECONFIGS}; for file in {names}; do sed -E '{embed}' $file >../$file; done)"
     )
 }
 
@@ -73,26 +74,23 @@ mod tests {
     /// `tests/oracles/machine_config_formats.rs` runs the command.
     #[test]
     fn a_copy_is_left_out_only_if_the_command_writes_it() {
-        let is_left_out = |folder: &str, copy: &str, more: &[&str]| {
+        let is_left_out = |folder: &str, copy: &str| {
             let ca = format!("{folder}/ca.crt");
             let original = format!("{COMPONENT_KUBECONFIGS}/scheduler.conf");
-            let mut files = vec![
+            let files = [
                 NodeFile::new(original, 0o600, format!("a: b\n  ca: {ca}\n")),
                 NodeFile::new("/etc/kubernetes/scheduler.conf", 0o600, copy),
                 NodeFile::new(ca, 0o644, "PEM"),
             ];
-            files.extend(more.iter().map(|path| NodeFile::new(*path, 0o600, "")));
             let (given, command) = split(&files);
             assert_eq!(files.len() - given.len(), usize::from(command.is_some()));
             command.is_some()
         };
         let copy = "a: b\n  ca-data: UEVN\n";
-        assert!(is_left_out("/srv/pki", copy, &[]));
-        assert!(!is_left_out("/srv/pki", "a: c\n  ca-data: UEVN\n", &[]));
+        assert!(is_left_out("/srv/pki", copy));
+        assert!(!is_left_out("/srv/pki", "a: c\n  ca-data: UEVN\n"));
         for folder in ["/srv/$(reboot)", "/srv/my pki", "/srv/*", "/srv/a: /b"] {
-            assert!(!is_left_out(folder, copy, &[]), "{folder}");
+            assert!(!is_left_out(folder, copy), "{folder}");
         }
-        let users = format!("{COMPONENT_KUBECONFIGS}/kubelet.conf");
-        assert!(!is_left_out("/srv/pki", copy, &[&users]));
     }
 }

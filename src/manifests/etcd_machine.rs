@@ -2,9 +2,10 @@
 //! kubeadm", where the kubelet runs static pods without an API server.
 
 use super::agent::{self, AgentCredentials};
-use super::files::{PkiFolder, manifest};
+use super::files::manifest;
 use super::kubelet::{self, Host};
 use super::os_preparation::{self, DROP_IN_PATH, Prepared, STANDALONE_DROP_IN};
+use super::place::PkiFolder;
 use super::{ArgOwner, ManifestError, etcd};
 use crate::crd::Arg;
 use crate::domain::{EtcdCluster, InitialCluster, Machine, Profile};

@@ -8,7 +8,8 @@ use super::controller_manager::SIGNING_CERTIFICATE;
 use super::kubeconfig::{KubeconfigCa, KubeconfigClient, client_kubeconfig};
 use super::os_preparation::Prepared;
 use super::place::{
-    HEALTHCHECK_CLIENT, Place, component_folder, kubeadm_kubeconfig, mounted_kubeconfig, place,
+    HEALTHCHECK_CLIENT, PkiFolder, Place, component_folder, kubeadm_kubeconfig, mounted_kubeconfig,
+    mounts, place,
 };
 use super::pod::to_manifest;
 use super::{
@@ -20,9 +21,7 @@ use crate::domain::{
     Profile,
 };
 use crate::machine::{KUBELET_CONFIG, KUBELET_FLAGS, NodeFile, STATIC_PODS};
-use crate::pki::{
-    Authority, CertSpec, ClusterPki, KeyPair, Leaf, MachinePki, first_of_bundle, inventory,
-};
+use crate::pki::{CertSpec, ClusterPki, KeyPair, Leaf, MachinePki, first_of_bundle, inventory};
 use crate::versions::{self, Component};
 use crate::yaml::to_yaml;
 
@@ -49,8 +48,8 @@ pub fn machine_files(
     let mut files = Vec::new();
     renderer.authorities(&mut files);
     renderer.etcd_authority(&mut files)?;
-    renderer.leaves(&mut files)?;
     renderer.manifests(&mut files, founding)?;
+    renderer.leaves(&mut files)?;
     files.extend(api_server_files::files(
         control_plane,
         machine,
@@ -152,7 +151,7 @@ impl Renderer<'_> {
         Ok(())
     }
 
-    /// The leaf certificates that the inventory lists for this machine and profile.
+    /// The leaf certificates that the inventory lists for this machine and profile. `files` has the manifests.
     fn leaves(&self, files: &mut Vec<NodeFile>) -> Result<(), ManifestError> {
         let specs = inventory::machine_leaves(self.control_plane, self.machine)?;
         let local = self.machine.api_endpoint();
@@ -167,7 +166,7 @@ impl Renderer<'_> {
                 Place::EndpointKubeconfig(name) => {
                     files.push(self.embedding(name, endpoint, spec, pair)?);
                 }
-                Place::Component(name) => files.extend(self.component(name, &local, spec, pair)?),
+                Place::Component(name) => self.component(files, name, &local, spec, pair)?,
                 Place::Agent => files.extend(self.agent(pair)?),
             }
         }
@@ -223,27 +222,31 @@ impl Renderer<'_> {
     /// would never see its replacement. `kubeadm certs` reads only kubeconfigs that embed everything, so it gets a copy.
     fn component(
         &self,
+        files: &mut Vec<NodeFile>,
         name: &str,
         server: &HostPort,
         spec: &CertSpec,
         client: &KeyPair,
-    ) -> Result<Vec<NodeFile>, ManifestError> {
+    ) -> Result<(), ManifestError> {
         let folder = component_folder(&self.control_plane.certificates_dir, name);
-        let (ca, own) = (format!("{folder}/ca.crt"), format!("{folder}/client"));
-        let (trust, user) = (KubeconfigCa::File(&ca), KubeconfigClient::Files(&own));
         let (pki, ca_pem) = (PkiFolder(&folder), &self.cluster.ca.certificate_pem);
-        let mounted = mounted_kubeconfig(name, self.control_plane.profile);
-        let (ca, pair) = (
-            KubeconfigCa::Embedded(ca_pem),
-            KubeconfigClient::Embedded(client),
-        );
-        let mut files = vec![
-            self.kubeconfig(mounted, server, trust, spec, user)?,
-            self.kubeconfig(kubeadm_kubeconfig(name), server, ca, spec, pair)?,
-            pki.file("ca.crt", 0o644, ca_pem),
-        ];
+        files.push(pki.file("ca.crt", 0o644, ca_pem));
         files.extend(pki.pair("client", client));
-        Ok(files)
+        let mut path = mounted_kubeconfig(name, self.control_plane.profile);
+        if mounts(files, name, &path) {
+            let (ca, user) = (
+                KubeconfigCa::Embedded(ca_pem),
+                KubeconfigClient::Embedded(client),
+            );
+            files.push(self.kubeconfig(kubeadm_kubeconfig(name), server, ca, spec, user)?);
+        } else {
+            // The user's volume may have kubeadm's path, and the pod would never reload a certificate in a copy.
+            path = kubeadm_kubeconfig(name);
+        }
+        let (ca, own) = (format!("{folder}/ca.crt"), format!("{folder}/client"));
+        let (ca, user) = (KubeconfigCa::File(&ca), KubeconfigClient::Files(&own));
+        files.push(self.kubeconfig(path, server, ca, spec, user)?);
+        Ok(())
     }
 
     fn kubeconfig(
@@ -302,32 +305,6 @@ impl Renderer<'_> {
 
     fn pki(&self) -> PkiFolder<'_> {
         PkiFolder(&self.control_plane.certificates_dir)
-    }
-}
-
-/// The folder of certificates on the node.
-pub(super) struct PkiFolder<'a>(pub &'a str);
-
-impl PkiFolder<'_> {
-    /// The certificate of a CA, and `with_key` its key, if that is in the seed.
-    fn authority(&self, name: &str, ca: &Authority, with_key: bool) -> Vec<NodeFile> {
-        let mut files = vec![self.file(&format!("{name}.crt"), 0o644, &ca.certificate_pem)];
-        if let Some(key) = ca.key_pem.as_ref().filter(|_| with_key) {
-            files.push(self.file(&format!("{name}.key"), 0o600, key));
-        }
-        files
-    }
-
-    /// A leaf certificate and its key.
-    pub(super) fn pair(&self, name: &str, pair: &KeyPair) -> [NodeFile; 2] {
-        [
-            self.file(&format!("{name}.crt"), 0o644, &pair.certificate_pem),
-            self.file(&format!("{name}.key"), 0o600, &pair.key_pem),
-        ]
-    }
-
-    pub(super) fn file(&self, name: &str, mode: u32, content: &str) -> NodeFile {
-        NodeFile::new(format!("{}/{name}", self.0), mode, content)
     }
 }
 

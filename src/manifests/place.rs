@@ -2,8 +2,8 @@
 
 use super::kubelet::SERVING_CERTIFICATE;
 use crate::domain::{ControlPlane, Profile};
-use crate::machine::COMPONENT_KUBECONFIGS;
-use crate::pki::Leaf;
+use crate::machine::{COMPONENT_KUBECONFIGS, NodeFile, STATIC_PODS};
+use crate::pki::{Authority, KeyPair, Leaf};
 
 /// The etcd client certificate for `etcdctl` and kubeadm.
 pub(super) const HEALTHCHECK_CLIENT: &str = "etcd/healthcheck-client";
@@ -60,7 +60,7 @@ pub(super) fn kubeadm_kubeconfig(name: &str) -> String {
     format!("/etc/kubernetes/{name}.conf")
 }
 
-/// The kubeconfig on the machine that a component's pod mounts.
+/// The kubeconfig on the machine that a component's pod mounts, unless the user's volumes or patches replace that.
 pub(super) fn mounted_kubeconfig(component: &str, profile: Profile) -> String {
     match profile {
         Profile::Kubeadm => kubeadm_kubeconfig(component),
@@ -68,6 +68,13 @@ pub(super) fn mounted_kubeconfig(component: &str, profile: Profile) -> String {
             format!("{COMPONENT_KUBECONFIGS}/{component}.conf")
         }
     }
+}
+
+/// Whether the manifest of a component among `files` names this path.
+pub(super) fn mounts(files: &[NodeFile], component: &str, path: &str) -> bool {
+    let manifest = format!("{STATIC_PODS}/kube-{component}.yaml");
+    let manifest = files.iter().find(|file| file.path == manifest);
+    manifest.is_some_and(|file| memchr::memmem::find(&file.content, path.as_bytes()).is_some())
 }
 
 /// The folder that contains only the certificates and the key of a component's kubeconfig.
@@ -78,4 +85,30 @@ pub(super) fn component_folder(certificates_dir: &str, component: &str) -> Strin
 /// The folder with the certificates and the key of the scheduler's kubeconfig. Its pod sees no other certificates.
 pub fn scheduler_folder(certificates_dir: &str) -> String {
     component_folder(certificates_dir, SCHEDULER)
+}
+
+/// The folder of certificates on the node.
+pub(super) struct PkiFolder<'a>(pub &'a str);
+
+impl PkiFolder<'_> {
+    /// The certificate of a CA, and `with_key` its key, if that is in the seed.
+    pub(super) fn authority(&self, name: &str, ca: &Authority, with_key: bool) -> Vec<NodeFile> {
+        let mut files = vec![self.file(&format!("{name}.crt"), 0o644, &ca.certificate_pem)];
+        if let Some(key) = ca.key_pem.as_ref().filter(|_| with_key) {
+            files.push(self.file(&format!("{name}.key"), 0o600, key));
+        }
+        files
+    }
+
+    /// A leaf certificate and its key.
+    pub(super) fn pair(&self, name: &str, pair: &KeyPair) -> [NodeFile; 2] {
+        [
+            self.file(&format!("{name}.crt"), 0o644, &pair.certificate_pem),
+            self.file(&format!("{name}.key"), 0o600, &pair.key_pem),
+        ]
+    }
+
+    pub(super) fn file(&self, name: &str, mode: u32, content: &str) -> NodeFile {
+        NodeFile::new(format!("{}/{name}", self.0), mode, content)
+    }
 }

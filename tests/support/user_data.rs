@@ -92,19 +92,23 @@ pub fn parse(user_data: &[u8]) -> CloudConfig {
     assert!(document.starts_with("#cloud-config\n"), "first line");
     let mut config: CloudConfig =
         serde_saphyr::from_str(&document).unwrap_or_else(|error| panic!("{error}\n{document}"));
-    let copies =
-        |command: &Command| matches!(command, Command::Line(line) if line.contains("base64 -w0"));
-    if config.runcmd.iter().any(copies) {
+    let copying = config.runcmd.iter().find_map(|command| match command {
+        Command::Line(line) if line.contains("base64 -w0") => Some(line),
+        _ => None,
+    });
+    if let Some(line) = copying {
         let files = &config.write_files;
-        let copies: Vec<Entry> = files.iter().filter_map(|file| copy(file, files)).collect();
+        let copies = files.iter().filter_map(|file| copy(file, files, line));
+        let copies: Vec<Entry> = copies.collect();
         config.write_files.extend(copies);
     }
     config
 }
 
-/// The copy of a component's kubeconfig, with the files embedded that it names. `None`: this is another file.
-fn copy(original: &Entry, files: &[Entry]) -> Option<Entry> {
-    let name = original.path.strip_prefix("/etc/kubernetes/components/")?;
+/// The copy of a component's kubeconfig, with the files embedded that it names. `None`: `command` makes none.
+fn copy(original: &Entry, files: &[Entry], command: &str) -> Option<Entry> {
+    let name = original.path.strip_prefix("/etc/kubernetes/components/");
+    let name = name.filter(|name| command.contains(name))?;
     let embed = |line: &str| {
         let embedded = line.split_once(": ").and_then(|(key, path)| {
             let file = files.iter().find(|file| file.path == path)?;

@@ -33,7 +33,7 @@ use crate::controllers::scenarios::writer::{self, contents, owned_secrets, relea
 use crate::crd::{ControlPlane, EtcdCluster, PublishedVersions};
 use crate::domain::NodeName;
 use crate::kube_ext::owner;
-use crate::machine::Wanted;
+use crate::machine::{Impact, Wanted};
 use crate::objects::{names, release};
 use crate::pki::secret_names::PkiSecret;
 use crate::pki::state::PkiState;
@@ -58,14 +58,18 @@ pub struct Settled {
 }
 
 impl Settled {
-    /// When the certificates in a machine's kubeconfigs expire, by the paths of the kubeconfigs.
+    /// When the certificates expire that a machine's static pods read from their kubeconfigs, by the paths of these.
     pub fn in_kubeconfigs(&self, machine: &NodeName) -> BTreeMap<String, Timestamp> {
         let end = secret_names::machine_certificates("", machine);
+        let is_read = |path: &str| {
+            let mut files = self.wanted[machine].files.iter();
+            files.any(|file| file.path == path && file.impact == Impact::StaticPod)
+        };
         let expiries = self.expiries.iter().filter_map(|(of, expiry)| {
             let (secret, key) = of.split_once('/')?;
             let name = key.strip_suffix(".crt")?;
             let path = format!("/etc/kubernetes/{name}.conf");
-            secret.ends_with(&end).then_some((path, *expiry))
+            (secret.ends_with(&end) && is_read(&path)).then_some((path, *expiry))
         });
         expiries.collect()
     }

@@ -118,6 +118,28 @@ fn kubeconfigs_of_components_name_files_that_their_pods_see() {
     assert!(kubelet["users"][0]["user"]["client-key-data"].is_string());
 }
 
+/// Its certificate would expire, because nothing restarts for a copy.
+#[test]
+fn no_volume_of_the_user_gives_a_pod_the_copy_of_its_kubeconfig() {
+    let mut control_plane = control_plane(1);
+    let own = crate::crd::HostPathMount {
+        name: "kubeconfig".to_owned(),
+        host_path: "/etc/kubernetes".to_owned(),
+        mount_path: "/etc/kubernetes".to_owned(),
+        read_only: None,
+        path_type: None,
+    };
+    control_plane.scheduler.extra_volumes.push(own);
+    assert!(!read(&control_plane, "scheduler").1.contains("-data:"));
+    assert!(
+        read(&control_plane, "controller-manager")
+            .1
+            .contains("-data:")
+    );
+    let unused = "/etc/kubernetes/components/scheduler.conf";
+    assert!(!texts(&control_plane).contains_key(unused));
+}
+
 #[test]
 fn profile_kubeadm_has_everything_in_its_kubeconfigs() {
     for name in ["admin", "controller-manager", "kubelet", "scheduler"] {

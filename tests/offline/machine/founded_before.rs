@@ -4,7 +4,7 @@
 use seedbed::domain::InitialClusterState;
 use seedbed::machine::{
     Change, Difference, FileContent, Impact, LackingFile, MachineReport, MachineSpec, ReportedFile,
-    WantedFile, restart_steps,
+    Wanted, WantedFile, restart_steps,
 };
 use serde_json::json;
 
@@ -134,4 +134,19 @@ fn the_copy_of_a_kubeconfig_follows_the_manifest_of_its_pod_and_restarts_nothing
     assert_eq!(Vec::from_iter(change.files.keys()), [copy]);
     assert_eq!(change.check("cp-1", PKI, &found.files, &[]), Ok(()));
     assert!(change.check("cp-1", PKI, &old, &[]).is_err());
+}
+
+/// The status warns of this date, and shortly before it, the restart waits for no window.
+#[test]
+fn until_the_pods_restart_it_counts_when_their_embedded_certificates_expire() {
+    let (now, before) = machines();
+    let expires = "2028-01-01T00:00:00Z".parse().unwrap();
+    let found = MachineReport {
+        machine: "cp-1".to_owned(),
+        certificates: [("/etc/kubernetes/scheduler.conf".to_owned(), expires)].into(),
+        ..report(&before)
+    };
+    let wanted = Wanted::new(&now, PKI, &mut Default::default());
+    let account = wanted.compare(&"cp-1".parse().unwrap(), &found).unwrap();
+    assert_eq!(account.expires, Some(expires));
 }
