@@ -94,8 +94,8 @@ impl Context {
         Ok(same.map(|same| same.metadata))
     }
 
-    /// Reads the object again: whether it exists and is not being deleted.
-    pub async fn is_still_wanted<K>(&self, object: &K) -> Result<bool, Error>
+    /// Like [`stored`](Self::stored), but also `None` if the object is being deleted.
+    pub async fn still_wanted<K>(&self, object: &K) -> Result<Option<ObjectMeta>, Error>
     where
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
             + Clone
@@ -103,21 +103,7 @@ impl Context {
             + DeserializeOwned,
     {
         let stored = self.stored(object).await?;
-        Ok(stored.is_some_and(|stored| stored.deletion_timestamp.is_none()))
-    }
-
-    /// Like [`is_still_wanted`](Self::is_still_wanted), and whether its spec is still the same.
-    pub async fn is_current<K>(&self, object: &K) -> Result<bool, Error>
-    where
-        K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
-            + Clone
-            + Debug
-            + DeserializeOwned,
-    {
-        let stored = self.stored(object).await?;
-        Ok(stored.is_some_and(|stored| {
-            stored.deletion_timestamp.is_none() && stored.generation == object.meta().generation
-        }))
+        Ok(stored.filter(|stored| stored.deletion_timestamp.is_none()))
     }
 
     /// Reads the NodePools in the namespace of `object` and passes each to `take`, also those that cannot be parsed.

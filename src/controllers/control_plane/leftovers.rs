@@ -69,7 +69,7 @@ pub async fn take_back(
     // A list of a thousand pools takes more than a hundred requests, and there may be as many control planes.
     if !known.has_all(&tokens, &nodes) {
         // If the ControlPlane is being deleted, its pools may be as well, but its machines have to keep running.
-        if !context.is_still_wanted(object).await? {
+        if context.still_wanted(object).await?.is_none() {
             return Ok(left);
         }
         let standing = standing(object, context).await?;

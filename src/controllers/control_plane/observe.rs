@@ -183,7 +183,7 @@ mod tests {
         let seed = served(move |_, _| (200, stored.clone()));
         let clock = Clock::manual("2026-06-01T12:00:00Z".parse().unwrap());
         let context = over(seed, &clock);
-        assert!(context.is_still_wanted(&cluster).await.unwrap());
+        assert!(context.still_wanted(&cluster).await.unwrap().is_some());
         let control_plane: ControlPlane = minimal::control_plane(json!({}));
         let found = etcd_cluster(&control_plane, &context).await.unwrap();
         assert_eq!(found.unwrap().metadata.managed_fields, None);

@@ -174,9 +174,13 @@ async fn advance(
         Next::Store(change) => !change.granted.is_empty(),
         other => matches!(other, Next::Answer(_)),
     };
-    // The watch may not have reported yet that a machine was taken out, or that the pool has less room.
-    if admits && !context.is_current(&*actor.observed.object).await? {
-        return Ok(false);
+    if admits {
+        // The watch may not have reported yet that a machine was taken out, or that the pool has less room.
+        let read = &*actor.observed.object;
+        let now = context.still_wanted(read).await?;
+        if now.is_none_or(|now| now.generation != read.metadata.generation) {
+            return Ok(false);
+        }
     }
     match batch(next, actor, stored).await {
         // Somebody else has taken the name meanwhile. The next plan revokes the token that was made for this slot.
@@ -187,7 +191,12 @@ async fn advance(
         done => done?,
     }
     // The pool may have been deleted while its tokens were being created.
-    if makes && !context.is_still_wanted(&*actor.observed.object).await? {
+    if makes
+        && context
+            .still_wanted(&*actor.observed.object)
+            .await?
+            .is_none()
+    {
         actor.revoke(stored.all_ids()).await.map_err(Stop::At)?;
         return Ok(false);
     }
