@@ -108,8 +108,8 @@ pub fn check_reads(cluster: &Cluster<'_>, machine: &Machine) -> Result<()> {
     let text = read(&["certs", "check-expiration", KUBECONFIG])?;
     // Only profile Kubeadm gives machines the kubeconfigs of administrators.
     let missing = |line: &str| line.starts_with("!MISSING!") && !line.contains("admin.conf");
-    let is_whole = text.contains("scheduler.conf") && !text.lines().any(missing);
-    ensure!(is_whole, "{text}");
+    let is_listed = text.contains("etcd-healthcheck-client") && text.contains("scheduler.conf");
+    ensure!(is_listed && !text.lines().any(missing), "{text}");
     read(&["token", "list", KUBECONFIG])?;
     read(&["upgrade", "plan", VERSION, KUBECONFIG])?;
 
