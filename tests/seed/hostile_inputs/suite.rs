@@ -51,6 +51,8 @@ const FLOODS: [Flood; 7] = [
 
 #[test]
 fn an_operator_of_128_mib_outlives_every_input_and_serves_others() {
+    // Making them takes seconds, and would block the thread that measures publications.
+    let inputs = inputs();
     SeedStage::run("hostile", async |stage| {
         let space = Space::new(stage, "hostile").await?;
         let calm = Space::new(stage, "calm").await?;
@@ -95,7 +97,7 @@ fn an_operator_of_128_mib_outlives_every_input_and_serves_others() {
             })
             .await?;
         }
-        for input in inputs() {
+        for input in inputs {
             run.object(input).await?;
         }
         operator.ready().await?;
