@@ -189,7 +189,7 @@ pub(super) fn read_once(found: &[ReportedFile]) -> BTreeMap<String, Timestamp> {
 /// The certificate in a file, as PEM. `None`: files with this path have none.
 fn certificate<'a>(path: &str, content: &'a [u8]) -> Option<Cow<'a, [u8]>> {
     match path.rsplit('.').next() {
-        Some("crt") => Some(Cow::Borrowed(content)),
+        Some("crt" | "pem") => Some(Cow::Borrowed(content)),
         Some("conf") => client_certificate(content).map(Cow::Owned),
         _ => None,
     }

@@ -76,7 +76,7 @@ pub(super) fn has_cgroup_v1() -> bool {
 }
 
 /// Whether the certificate of a worker's kubelet has expired, and its bootstrap kubeconfig has no valid one. Kubelets of
-/// control planes have no such file: they fall back to `kubelet.conf`.
+/// control planes have no such file: they use the certificate of `kubelet.conf`.
 pub(super) fn is_kubelet_locked_out(now: Timestamp) -> bool {
     let read = |path: &str| fs::read(place(Path::new(path))).ok();
     let (own, bootstrap) = (read(KUBELET_CERTIFICATE), read(BOOTSTRAP_KUBECONFIG));

@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::deviation::{Deviation, DeviationKind, WantedFile, impact_on, is_manifest, is_same};
-use super::readers::{AGENT_MANIFEST, Pods, impact_of};
+use super::kubelet::{KUBELET_CLIENT, KUBELET_KUBECONFIG};
+use super::readers::{AGENT_MANIFEST, Pods, impact_of, is_credential};
 use super::report::{MachineReport, ReportedFile, lasting_sha256};
 use super::{
     BOOTSTRAP_KUBECONFIG, FileContent, Impact, KUBELET_FILES, KubeletChange, MachinePod,
@@ -30,8 +31,7 @@ impl LackingFile {
     /// The order in which files are sent. Certificates that exist come first, because they expire. The agent's manifest is
     /// next: an agent of an earlier release may not know the other files, and would refuse the whole change.
     fn turn(&self) -> u8 {
-        let mut ends = [".crt", ".key", ".conf"].into_iter();
-        let expires = ends.any(|end| self.path.ends_with(end));
+        let expires = is_credential(&self.path);
         let is_copy = MachinePod::reading(&self.path).is_some();
         match self.path.as_str() {
             AGENT_MANIFEST => 1,
@@ -125,14 +125,24 @@ impl MachineReport {
     ///
     /// Leaves out edited files, and the other half of an edited pair. Also leaves out the copy of a pod's kubeconfig while that
     /// pod has another manifest, which may mount this path: the pod would start with a certificate that it never reloads.
+    /// And `kubelet.conf` waits for the file that it names, without which the kubelet would not start.
     pub fn lacking<W: Borrow<WantedFile>>(&self, wanted: &[W]) -> Vec<LackingFile> {
         let may_be_mounted = |file: &WantedFile| {
             let pod = MachinePod::reading(&file.path).filter(|_| file.impact == Impact::Nothing);
             let manifest = pod.map(MachinePod::manifest);
             manifest.is_some_and(|path| self.outdated(wanted).iter().any(|old| old.path == path))
         };
+        let is_awaited = |file: &W| {
+            let WantedFile { path, impact, .. } = file.borrow();
+            // A file of the user may have such a name, and no agent brings that.
+            let is_named = *impact == Impact::Reload && path.ends_with(KUBELET_CLIENT);
+            is_named && self.files.iter().all(|now| now.path != *path)
+        };
+        let is_early =
+            |file: &WantedFile| file.path == KUBELET_KUBECONFIG && wanted.iter().any(is_awaited);
         let mut lacking = self.differing(wanted, |file, is_new| {
-            impact_on(&file.path, file.impact, is_new) <= Impact::Reload && !may_be_mounted(file)
+            let is_reloaded = impact_on(&file.path, file.impact, is_new) <= Impact::Reload;
+            is_reloaded && !may_be_mounted(file) && !is_early(file)
         });
         let first = lacking.iter().map(LackingFile::turn).min();
         lacking.retain(|file| Some(file.turn()) == first);

@@ -26,6 +26,13 @@ pub const KUBELET_FLAGS: &str = "/var/lib/kubelet/kubeadm-flags.env";
 /// The kubeconfig with which a worker's kubelet requests its first certificate.
 pub const BOOTSTRAP_KUBECONFIG: &str = "/etc/kubernetes/bootstrap-kubelet.conf";
 
+/// The kubelet's kubeconfig.
+pub(super) const KUBELET_KUBECONFIG: &str = "/etc/kubernetes/kubelet.conf";
+
+/// Name of the file in the certificates directory with the certificate and key of a control plane's `kubelet.conf`. One file,
+/// because a kubelet does not start with half of a new pair, and then neither does the agent.
+pub const KUBELET_CLIENT: &str = "kubelet-client.pem";
+
 /// The kubelet's present client certificate, with its key.
 pub const KUBELET_CERTIFICATE: &str = "/var/lib/kubelet/pki/kubelet-client-current.pem";
 

@@ -38,8 +38,8 @@ pub use file::{CONTAINERD_CONFIG, Folder, NodeFile};
 pub use impact::Impact;
 pub use json::{API_VERSION, ReadError};
 pub use kubelet::{
-    BOOTSTRAP_KUBECONFIG, KUBELET_CERTIFICATE, KUBELET_CONFIG, KUBELET_DROP_IN, KUBELET_FILES,
-    KUBELET_FLAGS, KUBELET_SOURCE, KubeletChange,
+    BOOTSTRAP_KUBECONFIG, KUBELET_CERTIFICATE, KUBELET_CLIENT, KUBELET_CONFIG, KUBELET_DROP_IN,
+    KUBELET_FILES, KUBELET_FLAGS, KUBELET_SOURCE, KubeletChange,
 };
 pub use overwrites::{Overwrites, Overwritten};
 pub use pod::{COMPONENT_KUBECONFIGS, MachinePod, STATIC_PODS};

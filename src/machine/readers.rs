@@ -3,6 +3,7 @@
 //! The layout is kubeadm's. Which files are reloaded follows from the sources of Kubernetes (`dynamiccertificates` of
 //! apiserver, `cert_rotation.go` of client-go) and of etcd (`listener.go`).
 
+use super::kubelet::{KUBELET_CLIENT, KUBELET_KUBECONFIG};
 use super::{
     BOOTSTRAP_KUBECONFIG, COMPONENT_KUBECONFIGS, CONTAINERD_CONFIG, Impact, KUBELET_FILES,
     KUBELET_SOURCE, MachinePod, NodeFile,
@@ -24,6 +25,12 @@ pub const SERVICES: [(&str, &str); 3] = [
     ("/etc/sysctl.d/99-kubernetes.conf", "systemd-sysctl"),
     (CONTAINERD_CONFIG, "containerd"),
 ];
+
+/// Whether a file that Seedbed renders is a certificate, a key or a kubeconfig.
+pub(super) fn is_credential(path: &str) -> bool {
+    let mut ends = [".crt", ".key", ".pem", ".conf"].into_iter();
+    ends.any(|end| path.ends_with(end))
+}
 
 /// The services that read any of these files.
 pub(super) fn services(rendered: &[NodeFile]) -> Vec<String> {
@@ -108,7 +115,8 @@ fn certificate(name: &str, pods: Pods) -> Option<Impact> {
         | "etcd/peer.crt"
         | "etcd/peer.key"
         | "kubelet.crt"
-        | "kubelet.key" => Impact::Reload,
+        | "kubelet.key"
+        | KUBELET_CLIENT => Impact::Reload,
         _ => return None,
     })
 }
@@ -131,8 +139,8 @@ fn other(path: &str, pods: Pods) -> Option<Impact> {
         | "/etc/seedbed/agent/tls.key"
         | KUBELET_SOURCE
         | AGENT_MANIFEST => Impact::Reload,
-        // A running kubelet rotates a certificate of its own. It uses this one again if it starts after that has expired.
-        "/etc/kubernetes/kubelet.conf" => Impact::Reload,
+        // A running kubelet rotates a certificate of its own, and needs no restart for one that is embedded here.
+        KUBELET_KUBECONFIG => Impact::Reload,
         // kubeadm merges `instance-config.yaml` into `config.yaml`.
         "/etc/systemd/system/kubelet.service" => Impact::Kubelet,
         _ if KUBELET_FILES.contains(&path) => Impact::Kubelet,

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use sha2::{Digest, Sha256};
 
+use super::readers::is_credential;
 use super::report::lasting_sha256;
 use super::{Impact, MachineSpec, WantedFile};
 use crate::domain::hex;
@@ -57,8 +58,7 @@ pub(super) fn lasting_revision(files: &[Arc<WantedFile>], boot_revision: Option<
 /// Whether a file is a certificate, a key or a kubeconfig that is reloaded. Other reloaded files have settings of the user,
 /// such as the source of kubelets.
 fn is_renewed(file: &WantedFile) -> bool {
-    let mut ends = [".crt", ".key", ".conf"].into_iter();
-    file.impact <= Impact::Reload && ends.any(|end| file.path.ends_with(end))
+    file.impact <= Impact::Reload && is_credential(&file.path)
 }
 
 fn shown(hash: Sha256) -> String {
@@ -86,6 +86,7 @@ mod tests {
             ("/etc/kubernetes/pki/apiserver.crt", false),
             ("/etc/seedbed/agent/tls.key", false),
             ("/etc/kubernetes/kubelet.conf", false),
+            ("/etc/kubernetes/pki/kubelet-client.pem", false),
             ("/etc/kubernetes/pki/sa.key", true),
             ("/etc/kubernetes/scheduler.conf", true),
             ("/etc/kubernetes/manifests/etcd.yaml", true),

@@ -238,7 +238,7 @@ pub(super) fn in_order<'a>(files: &[&'a NodeFile]) -> Vec<&'a NodeFile> {
 fn group(file: &NodeFile) -> u8 {
     let name = file.path.strip_prefix("/etc/kubernetes/");
     match (file.path.rsplit('.').next(), name) {
-        (Some("crt" | "key" | "pub"), _) => 0,
+        (Some("crt" | "key" | "pem" | "pub"), _) => 0,
         (_, Some(name)) if !name.contains('/') => 1,
         (_, Some(_)) => 2,
         _ if file.path.starts_with("/var/lib/kubelet/") => 3,

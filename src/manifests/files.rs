@@ -8,8 +8,8 @@ use super::controller_manager::SIGNING_CERTIFICATE;
 use super::kubeconfig::{KubeconfigCa, KubeconfigClient, client_kubeconfig};
 use super::os_preparation::Prepared;
 use super::place::{
-    HEALTHCHECK_CLIENT, PkiFolder, Place, component_folder, kubeadm_kubeconfig, mounted_kubeconfig,
-    mounts, place,
+    HEALTHCHECK_CLIENT, KUBELET, PkiFolder, Place, component_folder, kubeadm_kubeconfig,
+    mounted_kubeconfig, mounts, place,
 };
 use super::pod::to_manifest;
 use super::{
@@ -20,7 +20,7 @@ use crate::domain::{
     CaKeyPlacement, Cidr, ControlPlane, Etcd, EtcdCredentials, HostPort, InitialCluster, Machine,
     Profile,
 };
-use crate::machine::{KUBELET_CONFIG, KUBELET_FLAGS, NodeFile, STATIC_PODS};
+use crate::machine::{KUBELET_CLIENT, KUBELET_CONFIG, KUBELET_FLAGS, NodeFile, STATIC_PODS};
 use crate::pki::{CertSpec, ClusterPki, KeyPair, Leaf, MachinePki, first_of_bundle, inventory};
 use crate::versions::{self, Component};
 use crate::yaml::to_yaml;
@@ -160,11 +160,9 @@ impl Renderer<'_> {
             let pair = self.leaf(*leaf)?;
             match place(*leaf, self.control_plane) {
                 Place::Pair(name) => files.extend(self.pki().pair(name, pair)),
-                Place::LocalKubeconfig(name) => {
-                    files.push(self.embedding(name, &local, spec, pair)?);
-                }
+                Place::LocalKubeconfig(name) => self.client(files, name, &local, spec, pair)?,
                 Place::EndpointKubeconfig(name) => {
-                    files.push(self.embedding(name, endpoint, spec, pair)?);
+                    self.client(files, name, endpoint, spec, pair)?
                 }
                 Place::Component(name) => self.component(files, name, &local, spec, pair)?,
                 Place::Agent => files.extend(self.agent(pair)?),
@@ -201,21 +199,32 @@ impl Renderer<'_> {
         Ok(files)
     }
 
-    /// A kubeconfig with an embedded client certificate and key. The kubelet needs them there, because it falls back to them.
-    fn embedding(
+    /// A kubeconfig at kubeadm's path, with an embedded certificate and key unless it is the kubelet's.
+    ///
+    /// A kubelet requests each new certificate with this one, and reads it only at its start if it is embedded. If nobody may
+    /// sign its requests, it stays embedded: only then can the kubelet use it in place of an expired one.
+    fn client(
         &self,
+        files: &mut Vec<NodeFile>,
         name: &str,
         server: &HostPort,
         spec: &CertSpec,
         client: &KeyPair,
-    ) -> Result<NodeFile, ManifestError> {
-        let file = format!("{}/ca.crt", self.control_plane.certificates_dir);
-        let ca = match self.control_plane.profile {
-            Profile::Kubeadm => KubeconfigCa::Embedded(&self.cluster.ca.certificate_pem),
-            Profile::Standard | Profile::Hardened => KubeconfigCa::File(&file),
+    ) -> Result<(), ManifestError> {
+        let (folder, ca) = (&self.control_plane.certificates_dir, &self.cluster.ca);
+        let [ca_file, own] = ["ca.crt", KUBELET_CLIENT].map(|name| format!("{folder}/{name}"));
+        let embedded = KubeconfigClient::Embedded(client);
+        let (ca, user) = if self.control_plane.profile == Profile::Kubeadm {
+            (KubeconfigCa::Embedded(&ca.certificate_pem), embedded)
+        } else if name == KUBELET && ca.key_pem.is_some() {
+            let both = [client.certificate_pem.as_str(), client.key_pem.as_str()].concat();
+            files.push(NodeFile::new(own.as_str(), 0o600, both));
+            (KubeconfigCa::File(&ca_file), KubeconfigClient::File(&own))
+        } else {
+            (KubeconfigCa::File(&ca_file), embedded)
         };
-        let (path, user) = (kubeadm_kubeconfig(name), KubeconfigClient::Embedded(client));
-        self.kubeconfig(path, server, ca, spec, user)
+        files.push(self.kubeconfig(kubeadm_kubeconfig(name), server, ca, spec, user)?);
+        Ok(())
     }
 
     /// A kubeconfig and the files that it refers to. The pod mounts their whole folder: if it mounted a single file, it

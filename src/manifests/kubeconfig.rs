@@ -41,6 +41,8 @@ pub enum KubeconfigClient<'a> {
     Embedded(&'a KeyPair),
     /// Path of two files, without `.crt` and `.key`. Clients reload them when they change.
     Files(&'a str),
+    /// Path of one file with both, which one rename replaces.
+    File(&'a str),
 }
 
 /// The kubeconfig with which `user` reaches the control plane's API at `server`.
@@ -78,6 +80,13 @@ pub fn kubeconfig(parts: &Kubeconfig<'_>) -> Result<String, ManifestError> {
             let user = User::Files {
                 client_certificate: &certificate,
                 client_key: &key,
+            };
+            with_user(cluster, parts.user, user)
+        }
+        KubeconfigClient::File(path) => {
+            let user = User::Files {
+                client_certificate: path,
+                client_key: path,
             };
             with_user(cluster, parts.user, user)
         }

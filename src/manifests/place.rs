@@ -12,14 +12,15 @@ pub(super) const HEALTHCHECK_CLIENT: &str = "etcd/healthcheck-client";
 const LOCAL_MODE: &str = "ControlPlaneKubeletLocalMode";
 
 const SCHEDULER: &str = "scheduler";
+pub(super) const KUBELET: &str = "kubelet";
 
 /// Where a leaf certificate goes. Kubeconfigs are named without `.conf`.
 pub(super) enum Place {
     /// Certificate and key files with this name, in the certificates directory.
     Pair(&'static str),
-    /// Embedded in a kubeconfig for the machine's own API server.
+    /// In a kubeconfig for the machine's own API server.
     LocalKubeconfig(&'static str),
-    /// Embedded in a kubeconfig for the control plane's endpoint.
+    /// In a kubeconfig for the control plane's endpoint.
     EndpointKubeconfig(&'static str),
     /// In the [`component_folder`], to which the [`mounted_kubeconfig`] with this name refers. It is for the machine's own API
     /// server.
@@ -47,9 +48,9 @@ pub(super) fn place(leaf: Leaf, control_plane: &ControlPlane) -> Place {
         Leaf::ControllerManagerKubeconfig => component("controller-manager"),
         Leaf::SchedulerKubeconfig => component(SCHEDULER),
         Leaf::KubeletKubeconfig if control_plane.is_gate_off(LOCAL_MODE) => {
-            Place::EndpointKubeconfig("kubelet")
+            Place::EndpointKubeconfig(KUBELET)
         }
-        Leaf::KubeletKubeconfig => Place::LocalKubeconfig("kubelet"),
+        Leaf::KubeletKubeconfig => Place::LocalKubeconfig(KUBELET),
         Leaf::KubeletServer => Place::Pair(SERVING_CERTIFICATE),
         Leaf::Agent => Place::Agent,
     }

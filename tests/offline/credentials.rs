@@ -114,7 +114,7 @@ fn is_own(key: &str, value: &str, machine: &MachineSpec, own: &BTreeSet<String>)
         _ => None,
     };
     let text = content.and_then(|content| String::from_utf8(content).ok());
-    text.is_some_and(|text| own.contains(text.trim_end()))
+    text.is_some_and(|text| text.lines().all(|line| own.contains(line)))
 }
 
 #[test]

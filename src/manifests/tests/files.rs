@@ -46,7 +46,7 @@ const COMMON: [&str; 27] = [
     "/etc/kubernetes/scheduler.conf",
 ];
 
-const STANDARD_ONLY: [&str; 10] = [
+const STANDARD_ONLY: [&str; 11] = [
     "/etc/kubernetes/components/controller-manager.conf",
     "/etc/kubernetes/components/scheduler.conf",
     "/etc/kubernetes/kube-apiserver/encryption.yaml",
@@ -54,6 +54,7 @@ const STANDARD_ONLY: [&str; 10] = [
     "/etc/kubernetes/pki/controller-manager/ca.crt",
     "/etc/kubernetes/pki/controller-manager/client.crt",
     "/etc/kubernetes/pki/controller-manager/client.key",
+    "/etc/kubernetes/pki/kubelet-client.pem",
     "/etc/kubernetes/pki/scheduler/ca.crt",
     "/etc/kubernetes/pki/scheduler/client.crt",
     "/etc/kubernetes/pki/scheduler/client.key",

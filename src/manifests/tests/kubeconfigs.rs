@@ -111,11 +111,37 @@ fn kubeconfigs_of_components_name_files_that_their_pods_see() {
     let seen = files.keys();
     let seen = seen.filter(|path| path.starts_with("/etc/kubernetes/pki/scheduler/"));
     assert_eq!(seen.count(), 3);
-    // The kubelet falls back to its first certificate.
-    let (kubelet, _) = read(&control_plane, "kubelet");
+}
+
+/// With an embedded certificate, a kubelet that has run since before the renewal is refused its next one
+/// (`buildClientCertificateManager`). Its Node is then not ready for five minutes, until the kubelet exits.
+#[test]
+fn a_kubelet_reads_the_certificate_for_its_requests_from_one_file() {
+    let control_plane = control_plane(1);
+    let (kubelet, text) = read(&control_plane, "kubelet");
+    assert!(!text.contains("-data:"), "{text}");
     let ca = &kubelet["clusters"][0]["cluster"]["certificate-authority"];
     assert_eq!(ca, "/etc/kubernetes/pki/ca.crt");
-    assert!(kubelet["users"][0]["user"]["client-key-data"].is_string());
+    let path = "/etc/kubernetes/pki/kubelet-client.pem";
+    let user = serde_json::json!({"client-certificate": path, "client-key": path});
+    assert_eq!(kubelet["users"][0]["user"], user);
+    let both = "certificate of KubeletKubeconfig\nkey of KubeletKubeconfig\n";
+    assert_eq!(texts(&control_plane)[path], both);
+}
+
+/// A kubelet falls back to an embedded certificate. With one in a file, it only requests another.
+#[test]
+fn a_kubelet_whose_requests_nobody_may_sign_has_its_certificate_embedded() {
+    let (control_plane, mut cluster) = (control_plane(1), cluster());
+    cluster.ca.key_pem = None;
+    let (machine, founding) = (&control_plane.machines[0], founding(&control_plane));
+    let files = machine_files(&control_plane, machine, &founding, &cluster, &leaves()).unwrap();
+    assert!(files.iter().all(|file| !file.path.ends_with(".pem")));
+    let kubelet = files
+        .iter()
+        .find(|file| file.path.ends_with("/kubelet.conf"));
+    let text = String::from_utf8_lossy(&kubelet.unwrap().content);
+    assert!(text.contains("client-key-data: "), "{text}");
 }
 
 /// Its certificate would expire, because nothing restarts for a copy.

@@ -2,7 +2,7 @@
 //! certificates of their kubelets, and later renewals.
 
 use std::net::Ipv4Addr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
@@ -14,7 +14,7 @@ use testbed::wait::block_until;
 
 use crate::e2e::scan::{Seen, WORKER_FOLDERS, search};
 use crate::e2e::stage::{self, MACHINES_LIMIT, MachineStage, soak, tell};
-use crate::e2e::{node_pools, worker};
+use crate::e2e::{node_pools, renewal, worker};
 use crate::user_data;
 
 const NAME: &str = "keyless";
@@ -50,16 +50,16 @@ fn founded(stage: &MachineStage) -> Result<()> {
     node_pools::wait_serving_certificate(&listed)?;
     let by_hand = worker::boot(stage)?;
     worker::join(&cluster, &by_hand)?;
+    // The kubelet of a control plane requests a certificate with that of its kubeconfig once its own has expired.
+    renewal::give_expired_certificate(&machines[0])?;
+    let expired = certificate(&machines[0])?;
+    machines[0].exec(&["systemctl", "restart", "kubelet"])?;
+    wait_renewed(&machines[0], &expired)?;
     if soak() {
-        let workers = [&listed, &by_hand];
-        let joined_with = workers.map(|worker| certificate(worker));
-        for (worker, first) in workers.into_iter().zip(joined_with) {
-            let first = first?;
-            block_until("a kubelet to renew", MACHINES_LIMIT, || {
-                let now = certificate(worker)?;
-                ensure!(now != first, "{} still has {now:?}", worker.name());
-                Ok(())
-            })?;
+        let kubelets = [&listed, &by_hand, &machines[0]];
+        let before = kubelets.map(|machine| certificate(machine));
+        for (machine, before) in kubelets.into_iter().zip(before) {
+            wait_renewed(machine, &before?)?;
         }
         tell(NAME, "kubelets have renewed their certificates");
     }
@@ -84,6 +84,14 @@ fn founded(stage: &MachineStage) -> Result<()> {
         search_disk(machine, &keys)?;
     }
     operator.process().stop()
+}
+
+fn wait_renewed(machine: &Machine, before: &Path) -> Result<()> {
+    block_until("a kubelet to renew", MACHINES_LIMIT, || {
+        let now = certificate(machine)?;
+        ensure!(now != before, "{} still has {now:?}", machine.name());
+        Ok(())
+    })
 }
 
 /// Path of the kubelet's current client certificate. Each one has a file of its own.

@@ -3,11 +3,17 @@
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
+use std::os::unix::fs::symlink;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use jiff::{SignedDuration, Timestamp};
+use seedbed::crd::KeyAlgorithm;
+use seedbed::machine::KUBELET_CERTIFICATE;
+use seedbed::pki::Ca;
+use seedbed::pki::issue::issue_ca;
+use seedbed::pki::state::client_certificate;
 use seedbed::runtime::clock::Clock;
 use serde_json::{Value, json};
 use testbed::agent::{self, bring_image};
@@ -34,6 +40,7 @@ const HOUR: Duration = Duration::from_secs(60 * 60);
 const SHIFT: Duration = Duration::from_secs(2 * 60);
 /// Validity of kubelets' certificates, as an argument of the controller manager and as a time.
 const OF_KUBELETS: (&str, Duration) = ("10m", Duration::from_secs(10 * 60));
+const KUBELET_PKI: &str = "/var/lib/kubelet/pki";
 const POOL: &str = "workers";
 const WORKER: (&str, Ipv4Addr) = ("w-11", Ipv4Addr::new(198, 18, 0, 21));
 
@@ -45,8 +52,8 @@ fn certificates_are_renewed_while_everything_runs() {
 
 fn renewed(stage: &MachineStage) -> Result<()> {
     let operator = stage.operator("seedbed-0")?;
-    let (cluster, machines) = bring_up(stage, "renewed", SHORT)?;
-    let containers = containers(&cluster)?;
+    let (cluster, machines) = bring_up_short_lived(stage, "renewed")?;
+    let (containers, kubelets) = (containers(&cluster)?, kubelets(&machines)?);
     let first = clients(&machines)?;
     let began = Instant::now();
     let expiry = expiries(&cluster)?.into_values().min();
@@ -69,7 +76,18 @@ fn renewed(stage: &MachineStage) -> Result<()> {
         first.iter().zip(&last).all(|(first, last)| first != last),
         "controller managers or schedulers still have their first certificates"
     );
-    Ok(())
+    // A kubelet exits five minutes after a certificate that it could not renew has expired.
+    let now = self::kubelets(&machines)?;
+    ensure!(now == kubelets, "kubelets: {kubelets:?}, now: {now:?}");
+    for machine in &machines {
+        let own = std::fs::read_dir(machine.file(KUBELET_PKI))?;
+        let names = own.filter_map(|file| file.ok()?.file_name().into_string().ok());
+        let rotated = names.filter(|name| name.starts_with("kubelet-client-2"));
+        // The first one came before the certificate that the kubelet had started with expired.
+        let count = rotated.count();
+        ensure!(count >= 3, "{} has rotated {count} times", machine.name());
+    }
+    wait_copies(&machines)
 }
 
 /// Clients use the present kubeconfig for a while. None of their requests may fail.
@@ -90,23 +108,10 @@ fn what_has_expired_while_machines_were_off_is_renewed() {
 
 fn expired(stage: &MachineStage) -> Result<()> {
     let operator = stage.operator("seedbed-0")?;
-    let (cluster, machines) = bring_up(stage, "expired", SHORT)?;
-    let first = expiries(&cluster)?;
-    wait_renewed(&cluster, &first, LIFE)?;
-    let is_in_time = first.values().all(|expiry| Clock::system().now() < *expiry);
-    ensure!(is_in_time, "they had expired before: {first:?}");
-    // Kubelets renew their own certificates, not the operator. Each also keeps its first one, and has a link to the newest.
-    block_until("kubelets to renew their certificates", LIFE, || {
-        for machine in &machines {
-            let own = std::fs::read_dir(machine.file("/var/lib/kubelet/pki"))?;
-            let names = own.filter_map(|file| file.ok()?.file_name().into_string().ok());
-            let clients = names.filter(|name| name.starts_with("kubelet-client-"));
-            let is_renewed = clients.count() > 2;
-            ensure!(is_renewed, "{} still has its first one", machine.name());
-        }
-        Ok(())
-    })?;
-
+    let (cluster, machines) = bring_up_short_lived(stage, "expired")?;
+    renew(&cluster)?;
+    // The other kubelets have none of their own yet, and still use that of their kubeconfig.
+    give_expired_certificate(&machines[0])?;
     let last = expiries(&cluster)?;
     machines
         .iter()
@@ -120,11 +125,44 @@ fn expired(stage: &MachineStage) -> Result<()> {
     })?;
     operator.process().stop()?;
     kills::with_an_operator(stage, &cluster.name, |_| {
+        let booted = Clock::system().now();
         machines.iter().try_for_each(|machine| machine.boot())?;
         wait_renewed(&cluster, &last, LIFE)?;
         cluster.wait_etcd_healthy()?;
-        cluster.wait_ready().map(drop)
+        cluster.wait_ready()?;
+        wait_leases(&Cluster::new(stage, &cluster.name), &machines, booted)?;
+        let took = Clock::system().now().duration_since(booted).as_secs();
+        tell(&cluster.name, &format!("recovered {took} s after power-on"));
+        wait_copies(&machines)
     })
+}
+
+/// Waits until kubelets, a controller manager and a scheduler have reached an API server `since` then.
+fn wait_leases(cluster: &Cluster<'_>, machines: &[Arc<Machine>], since: Timestamp) -> Result<()> {
+    let nodes = machines
+        .iter()
+        .map(|machine| ("kube-node-lease", machine.name()));
+    let leaders = ["kube-controller-manager", "kube-scheduler"].map(|name| ("kube-system", name));
+    for (namespace, name) in nodes.chain(leaders) {
+        let path = format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases/{name}");
+        block_until(&format!("{name} to renew its Lease"), LIFE, || {
+            let lease = cluster.get(&path)?;
+            let renewed = lease["spec"]["renewTime"].as_str().context("no time")?;
+            ensure!(renewed.parse::<Timestamp>()? > since, "{lease:#}");
+            Ok(())
+        })?;
+    }
+    Ok(())
+}
+
+/// Gives a kubelet a certificate of its own that has expired, as after months without power. It reads that at its next start.
+pub(super) fn give_expired_certificate(machine: &Machine) -> Result<()> {
+    let (day, then) = (24 * HOUR, Timestamp::UNIX_EPOCH);
+    let old = issue_ca(Ca::Cluster, KeyAlgorithm::EcdsaP256, day, then)?;
+    let (folder, name) = (machine.file(KUBELET_PKI), "kubelet-client-expired.pem");
+    std::fs::create_dir_all(&folder)?;
+    std::fs::write(folder.join(name), old.certificate_pem + &old.key_pem)?;
+    Ok(symlink(name, machine.file(KUBELET_CERTIFICATE))?)
 }
 
 #[test]
@@ -142,8 +180,7 @@ fn rejoined(stage: &MachineStage) -> Result<()> {
         if let Some(machines) = spec["machines"].as_array_mut() {
             machines.truncate(1);
         }
-        let validity = json!({"name": "cluster-signing-duration", "value": OF_KUBELETS.0});
-        spec["controllerManager"]["extraArgs"] = json!([validity]);
+        shorten_kubelets(spec);
     })?;
     let pool = json!({"machines": [{"name": WORKER.0}], "agent": agent::enabled()});
     node_pools::pool(stage, name, POOL, pool)?;
@@ -203,10 +240,35 @@ pub(super) fn bring_up<'a>(
     name: &str,
     validity: &str,
 ) -> Result<(Cluster<'a>, Vec<Arc<Machine>>)> {
-    let cluster = stage.apply_with(name, |object| {
-        let spec = &mut object["spec"];
-        spec["agent"] = agent::enabled();
+    bring_up_with(stage, name, |spec| {
         spec["certificates"]["leafValidity"] = json!(validity);
+    })
+}
+
+/// The same with the shortest validities, also for what kubelets request.
+fn bring_up_short_lived<'a>(
+    stage: &'a MachineStage,
+    name: &str,
+) -> Result<(Cluster<'a>, Vec<Arc<Machine>>)> {
+    bring_up_with(stage, name, |spec| {
+        spec["certificates"]["leafValidity"] = json!(SHORT);
+        shorten_kubelets(spec);
+    })
+}
+
+fn shorten_kubelets(spec: &mut Value) {
+    let validity = json!({"name": "cluster-signing-duration", "value": OF_KUBELETS.0});
+    spec["controllerManager"]["extraArgs"] = json!([validity]);
+}
+
+fn bring_up_with<'a>(
+    stage: &'a MachineStage,
+    name: &str,
+    change: impl FnOnce(&mut Value),
+) -> Result<(Cluster<'a>, Vec<Arc<Machine>>)> {
+    let cluster = stage.apply_with(name, |object| {
+        object["spec"]["agent"] = agent::enabled();
+        change(&mut object["spec"]);
     })?;
     let machines = cluster.machines()?;
     machines.iter().try_for_each(|machine| machine.boot())?;
@@ -229,6 +291,31 @@ fn clients(machines: &[Arc<Machine>]) -> Result<Vec<String>> {
         }
     }
     Ok(found)
+}
+
+/// Waits until the copies of kubeconfigs, for kubeadm's commands, have the certificates that are in use.
+fn wait_copies(machines: &[Arc<Machine>]) -> Result<()> {
+    block_until(
+        "copies of kubeconfigs to be renewed",
+        MACHINES_LIMIT,
+        || {
+            for machine in machines {
+                for name in ["controller-manager", "scheduler"] {
+                    let read = |path: String| std::fs::read(machine.file(&path));
+                    let copied = client_certificate(&read(format!("/etc/kubernetes/{name}.conf"))?);
+                    let used = read(format!("/etc/kubernetes/pki/{name}/client.crt"))?;
+                    ensure!(copied == Some(used), "{name} of {}", machine.name());
+                }
+            }
+            Ok(())
+        },
+    )
+}
+
+/// The process ID of each machine's kubelet.
+fn kubelets(machines: &[Arc<Machine>]) -> Result<Vec<String>> {
+    let show = ["systemctl", "show", "--property=MainPID", "kubelet"];
+    machines.iter().map(|machine| machine.exec(&show)).collect()
 }
 
 /// When the first certificate that a machine serves expires, for each machine.

@@ -65,7 +65,11 @@ fn every_minor_release_on_the_way_reaches_machines_that_run() {
 #[test]
 #[ignore = "takes long: make soak"]
 fn a_minor_release_reaches_machines_that_are_imaged_anew() {
-    stage::run_alone(|stage| kills::with_an_operator(stage, "imaged", imaged));
+    stage::run_alone(|stage| {
+        // Built first, because the operator is killed for some minutes only.
+        rootfs::prepare(&Software::of_release(OLD)?)?;
+        kills::with_an_operator(stage, "imaged", imaged)
+    });
 }
 
 fn in_place(stage: &MachineStage) -> Result<()> {

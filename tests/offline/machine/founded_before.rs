@@ -12,7 +12,7 @@ use super::{golden, machine};
 
 const PKI: &str = "/etc/kubernetes/pki";
 
-const ADDED: [&str; 10] = [
+const ADDED: [&str; 11] = [
     "/etc/kubernetes/components/controller-manager.conf",
     "/etc/kubernetes/components/scheduler.conf",
     "/etc/kubernetes/kube-apiserver/encryption.yaml",
@@ -20,6 +20,7 @@ const ADDED: [&str; 10] = [
     "/etc/kubernetes/pki/controller-manager/ca.crt",
     "/etc/kubernetes/pki/controller-manager/client.crt",
     "/etc/kubernetes/pki/controller-manager/client.key",
+    "/etc/kubernetes/pki/kubelet-client.pem",
     "/etc/kubernetes/pki/scheduler/ca.crt",
     "/etc/kubernetes/pki/scheduler/client.crt",
     "/etc/kubernetes/pki/scheduler/client.key",
@@ -93,9 +94,10 @@ fn an_agent_brings_new_files_first_and_then_restarts_three_pods() {
         }
         given.extend(lacking.into_iter().map(|file| file.path));
     }
+    // A kubelet would not start between its kubeconfig and the file that it names.
     assert_eq!(
         given,
-        [&["/etc/kubernetes/kubelet.conf"], &ADDED[..]].concat()
+        [&ADDED[..], &["/etc/kubernetes/kubelet.conf"]].concat()
     );
     let restarting = found.restarting(&wanted);
     let steps = restart_steps(restarting.iter().map(|file| file.path.as_str()), true);
@@ -106,6 +108,22 @@ fn an_agent_brings_new_files_first_and_then_restarts_three_pods() {
         "restart kube-scheduler",
     ];
     assert_eq!(steps, expected);
+}
+
+#[test]
+fn the_kubelets_kubeconfig_waits_for_no_file_of_the_user() {
+    let (now, _) = machines();
+    let (mut wanted, mut found) = (now.seen_files(PKI), report(&now));
+    wanted.push(WantedFile {
+        path: format!("{PKI}/metrics-kubelet-client.pem"),
+        impact: Impact::Machine,
+        ..wanted[0].clone()
+    });
+    let kubeconfig = "/etc/kubernetes/kubelet.conf";
+    let old = found.files.iter_mut().find(|file| file.path == kubeconfig);
+    old.unwrap().sha256 = "0".repeat(64);
+    let lacking = found.lacking(&wanted).into_iter().map(|file| file.path);
+    assert_eq!(Vec::from_iter(lacking), [kubeconfig]);
 }
 
 /// Until it restarts, a pod mounts the path of the copy. It would never reload the certificate that is embedded there.
