@@ -176,7 +176,14 @@ impl Run<'_> {
                 if input.says.is_empty() && began.elapsed() > PATIENCE {
                     return Ok(());
                 }
-                let text = said(space, last).await?;
+                let mut text = said(space, last).await?;
+                // In a full namespace, an object that is refused as its status grows leaves room for a later one.
+                if input.says == "InvalidObject" {
+                    let before = others.iter().rev().take(AT_ONCE);
+                    for object in before.filter(|object| object.plural == last.plural) {
+                        text += &said(space, object).await?;
+                    }
+                }
                 let told = text.contains(input.says) && text.contains("reason");
                 ensure!(told, "{text}");
                 Ok(())
