@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use crate::bounds::Bound;
 use crate::conditions::{AGENTS_CONNECTED, Cause, Conditions, Reason};
 use crate::crd::{AgentStatus, MachineStatus, ServedCertificate};
-use crate::domain::{NodeName, rfc3339, untrusted};
+use crate::domain::{NodeName, Profile, rfc3339, untrusted};
 use crate::machine::{Account, Accounts, Deviation, Impact, MachineReport};
 use crate::pki::policy::BACKDATE;
 use crate::rollout::{Attempts, MachineAnswers, ServedCertificates, TlsServer};
@@ -63,6 +63,18 @@ pub fn in_use(answers: &MachineAnswers) -> impl Iterator<Item = (String, Timesta
         Some((format!("what static pods on {machine} have read"), at))
     });
     served.chain(read)
+}
+
+/// The same for kubelets, if API servers verify them. Before Kubernetes 1.36, a kubelet shows API servers the certificate that it
+/// has started with (kubernetes#133001).
+pub fn of_kubelets(answers: &MachineAnswers, profile: Profile) -> Vec<(String, Timestamp)> {
+    let machines = answers.certificates.iter();
+    let verified = machines.filter(|_| profile == Profile::Hardened);
+    let served = verified.filter_map(|(machine, served)| {
+        let at = *served.get(&TlsServer::Kubelet)?;
+        Some((format!("what the kubelet on {machine} serves"), at))
+    });
+    served.collect()
 }
 
 /// Sets the condition for whether machines run what is published for them. Those that are `behind` count against it, and so do

@@ -34,7 +34,7 @@ seedbed_conditions{type="UpToDate", reason="MachinesStarting"} > 0
 
 # A certificate expires within two weeks.
 seedbed_cert_not_after_seconds - time() < 14 * 86400
-seedbed_served_cert_not_after_seconds - time() < 14 * 86400
+seedbed_served_cert_not_after_seconds{server!~"kubelet|kube-controller-manager|kube-scheduler"} - time() < 14 * 86400
 
 # Reconciles keep failing, for 15 minutes.
 sum by (kind, label) (rate(seedbed_reconcile_failures_total{class!="conflict"}[5m])) > 0

@@ -134,6 +134,20 @@ fn a_certificate_that_a_pod_has_read_is_told_with_those_that_are_served() {
     assert_eq!(told, expected);
 }
 
+/// In the other profiles, kubelets sign their own certificates and let them expire.
+#[test]
+fn the_certificate_of_a_kubelet_counts_if_api_servers_verify_it() {
+    let at = Timestamp::UNIX_EPOCH;
+    let served = [(TlsServer::Kubelet, at), (TlsServer::Scheduler, at)].into();
+    let answers = MachineAnswers {
+        certificates: [(fixture::machine(1).name, served)].into(),
+        ..MachineAnswers::default()
+    };
+    let expected = [("what the kubelet on cp-1 serves".to_owned(), at)];
+    assert_eq!(of_kubelets(&answers, Profile::Hardened), expected);
+    assert_eq!(of_kubelets(&answers, Profile::Standard), []);
+}
+
 /// A rollout waits for API servers and etcd members that serve an old certificate, but not for kubelets.
 #[test]
 fn a_row_has_every_certificate_and_the_first_one_that_is_waited_for() {

@@ -15,7 +15,7 @@ use crate::conditions::{
     MACHINE_CONFIGS_PUBLISHED, MEMBERSHIP_SETTLED, PAUSED, READY, RECONCILING, Reason, STALLED,
     State, UP_TO_DATE, first_to_expire,
 };
-use crate::controllers::agent_status::{agents_connected, in_use, with_answers};
+use crate::controllers::agent_status::{agents_connected, in_use, of_kubelets, with_answers};
 use crate::controllers::machine_secrets::plan::Blocked;
 use crate::controllers::write_status::{Fence, count};
 use crate::crd::{AdoptedSecret, ControlPlane, ControlPlaneStatus, EtcdCluster, MachineStatus};
@@ -230,6 +230,9 @@ fn conditions(facts: &Facts<'_>, stored: &ControlPlaneStatus) -> Conditions {
         let mut expiries = expiries.clone();
         if let Progress::Published { live, .. } = facts.progress {
             expiries.extend(in_use(&live.answers));
+            if let Some(Resolved { control_plane, .. }) = facts.resolved {
+                expiries.extend(of_kubelets(&live.answers, control_plane.profile));
+            }
         }
         let known = stored.certificates.as_ref();
         let known = known.map(|certificates| &certificates.adopted[..]);
