@@ -157,7 +157,7 @@ run_group() { # name, target, module...
         # These tests mostly wait for API servers and machines.
         seed | e2e) how=(--test-threads=$((2 * $(nproc)))) ;;
     esac
-    [ "$name" != e2e ] || [ "${SEEDBED_SOAK:-}" != 1 ] || how+=(--include-ignored)
+    [[ $name != e2e && $name != kubeadm ]] || [ "${SEEDBED_SOAK:-}" != 1 ] || how+=(--include-ignored)
     if [ "$name" = hostile ]; then
         # These tests check how long other objects wait, which we promise only for the release build.
         check "building the release" build/release.sh

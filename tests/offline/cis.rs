@@ -207,6 +207,17 @@ fn a_hardened_machine_fails_no_check_and_is_warned_of_what_is_named() {
     assert_eq!(hardened, (warned(WARNINGS), warned(WARNINGS_OF_WORKERS)));
 }
 
+/// Check 4.3.1. Without an address, kube-proxy takes that of loopback.
+#[test]
+fn kube_proxy_serves_its_metrics_on_loopback() {
+    let control_plane = resolved(three_machines(json!({"profile": "Hardened"})));
+    let objects = seedbed::workload::desired_objects(&control_plane, "ca", true).unwrap();
+    let mut objects = objects.iter();
+    let config = objects.find_map(|desired| desired.object["data"]["config.conf"].as_str());
+    let config: Value = serde_saphyr::from_str(config.unwrap()).unwrap();
+    assert_eq!(config["metricsBindAddress"], "");
+}
+
 #[test]
 fn every_check_of_the_benchmark_is_accounted_for() {
     let sections = [

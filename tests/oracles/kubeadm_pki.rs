@@ -272,6 +272,13 @@ fn rsa_2048() {
 }
 
 #[test]
+#[ignore = "takes long: make soak"]
+fn rsa_3072_and_4096() {
+    compare("certificates: {keyAlgorithm: RSA-3072}");
+    compare("certificates: {keyAlgorithm: RSA-4096}");
+}
+
+#[test]
 fn ecdsa_p256_is_the_default() {
     compare("{}");
     adopt("{}");

@@ -18,10 +18,11 @@ use testbed::{packages, progress};
 use crate::{cloud_init, contents, ignition, minimal};
 
 /// Machines of every kind and profile, by their place in the output of `seedbed render`.
-const MACHINES: [&str; 5] = [
+const MACHINES: [&str; 6] = [
     "controlplane-kubeadm/cp-1",
     "controlplane-standard/cp-1",
     "controlplane-hardened/cp-1",
+    "controlplane-elsewhere/cp-1",
     "etcdcluster-state/etcd-1",
     "nodepool-workers/w-1",
 ];
@@ -123,6 +124,17 @@ fn objects(format: &str) -> Value {
             },
         }))
     };
+    let elsewhere: Value = minimal::control_plane(json!({
+        "metadata": {"name": "elsewhere"},
+        "spec": {
+            "machines": [{"name": "cp-1", "address": "fd00::11"}],
+            "network": {"podCIDRs": ["fd00:2::/56"], "serviceCIDRs": ["fd00:1::/112"]},
+            "certificates": {"directory": "/srv/pki"},
+            "etcd": {"external": {"endpoints": ["http://[fd00::41]:2379"]}},
+            "patches": [{"target": "kube-scheduler", "patch": "metadata: {labels: {team: a}}"}],
+            "machineConfig": small,
+        },
+    }));
     let etcd_cluster: Value = minimal::etcd_cluster(json!({"spec": {"machineConfig": small}}));
     let node_pool: Value = minimal::node_pool(json!({"spec": {
         "controlPlaneRef": {"name": "standard"},
@@ -134,6 +146,7 @@ fn objects(format: &str) -> Value {
         control_plane("Kubeadm"),
         control_plane("Standard"),
         control_plane("Hardened"),
+        elsewhere,
         etcd_cluster,
         node_pool,
     ]})

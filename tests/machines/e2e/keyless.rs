@@ -111,7 +111,9 @@ fn piece_of_key(stage: &MachineStage, secret: &str) -> Result<String> {
 
 /// Fails if a file on the machine contains one of these pieces.
 fn search_disk(machine: &Arc<Machine>, pieces: &[String]) -> Result<()> {
-    for folder in WORKER_FOLDERS {
+    let etcd = Some("/var/lib/etcd").filter(|folder| machine.file(folder).exists());
+    let others = etcd.into_iter().chain(["/var/log"]);
+    for folder in WORKER_FOLDERS.iter().copied().chain(others) {
         let mut seen = Seen::default();
         search(&machine.file(folder), &mut seen, &|_, text| {
             let has_key = pieces.iter().any(|piece| text.contains(piece));

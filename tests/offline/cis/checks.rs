@@ -159,7 +159,7 @@ pub const NOT_IN_FILES: &[(&str, &str)] = &[
     ("3.2.2", "tests/offline/audit_policy.rs"),
     ("4.1.3", "kube-proxy has its kubeconfig from a ConfigMap"),
     ("4.1.4", "kube-proxy has its kubeconfig from a ConfigMap"),
-    ("4.3.1", "kube-proxy has its configuration from a ConfigMap"),
+    ("4.3.1", "kube_proxy_serves_its_metrics_on_loopback"),
 ];
 
 /// Checks that warn on a hardened control-plane machine, with the reason why they stay.
