@@ -1,4 +1,4 @@
-//! What the machines of a control plane have answered. Pure; `probe` and `machines` ask them.
+//! What the machines of a control plane have answered; `probe` and `machines` ask them. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -15,7 +15,7 @@ use serde::Deserialize;
 use super::memory::Context;
 use super::observed::Observed;
 use super::plan::Plan;
-use super::plan::keyspaces::{Referrer, Seen, question};
+use super::plan::keyspaces::{KeyspaceFacts, Referrer, question};
 use crate::bounds::Bound;
 use crate::controllers::error::Error;
 use crate::controllers::etcd_cluster::probe::endpoint;
@@ -79,17 +79,17 @@ pub async fn seen(
     ledger: &Ledger,
     permit: &mut Permit,
     context: &Context<'_>,
-) -> Result<Seen, Error> {
+) -> Result<KeyspaceFacts, Error> {
     let cluster = &observed.cluster;
     let confirmed = cluster.annotations().get(names::ANNOTATION_DELETE_KEYSPACE);
     let mut versions = observed.views.answers().map(|(_, answer)| &answer.version);
-    let mut seen = Seen {
+    let mut seen = KeyspaceFacts {
         leaky: versions
             .find(|version| !etcd_keeps_users_apart(version))
             .cloned(),
         referrers: referrers(cluster, ledger, context).await?,
         confirmed: confirmed.cloned().unwrap_or_default(),
-        ..Seen::default()
+        ..KeyspaceFacts::default()
     };
     let concerns_nobody = seen.referrers.is_empty() && ledger.keyspaces.is_empty();
     if concerns_nobody || is_in_order(ledger, &seen, context) {
@@ -167,7 +167,7 @@ pub async fn carry_out(
 /// themselves if their machine config says so; this is for members that booted before that.
 async fn compact(
     observed: &Observed,
-    seen: &Seen,
+    seen: &KeyspaceFacts,
     stored: &EtcdCluster,
     permit: &mut Permit,
     context: &Context<'_>,
@@ -195,12 +195,12 @@ async fn compact(
 }
 
 /// Whether users and roles recently matched exactly these records.
-fn is_in_order(ledger: &Ledger, seen: &Seen, context: &Context<'_>) -> bool {
+fn is_in_order(ledger: &Ledger, seen: &KeyspaceFacts, context: &Context<'_>) -> bool {
     let known = context.memory.access.get(context.clock.monotonic(), PERIOD);
     known.is_some_and(|known| *known == fingerprint(ledger, seen))
 }
 
-fn fingerprint(ledger: &Ledger, seen: &Seen) -> String {
+fn fingerprint(ledger: &Ledger, seen: &KeyspaceFacts) -> String {
     let uids: BTreeSet<&str> = seen.referrers.iter().map(|one| one.uid.as_str()).collect();
     let all = format!("{:?}", (&ledger.keyspaces, uids, &seen.confirmed));
     sha256_hex(all)

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::plan::keyspaces::Seen;
+use super::plan::keyspaces::KeyspaceFacts;
 use crate::crd::{EtcdCluster, Ledger};
 use crate::domain::MemberId;
 use crate::membership::{LedgerRecord, MemberViews};
@@ -34,7 +34,7 @@ pub struct Observed {
     /// The peers that each answering member is connected to. Only asked for while another member is silent.
     pub sees: BTreeMap<MemberId, BTreeSet<MemberId>>,
     /// Who refers to the cluster, and what etcd grants them. `None` for a stacked cluster, and before the founding.
-    pub keyspaces: Option<Seen>,
+    pub keyspaces: Option<KeyspaceFacts>,
     /// What people and providers say about machines.
     pub marks: BTreeMap<String, Mark>,
     /// When a snapshot of the only voter was last verified by this process.

@@ -1,4 +1,4 @@
-//! The words for each unusual phase: the state, what happens next, what a person has to do.
+//! The words for each unusual phase: the state, what happens next, what a person has to do. Pure.
 
 use std::time::Duration;
 

@@ -24,7 +24,7 @@ pub struct Referrer {
 
 /// What the plan is based on, besides the records.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Seen {
+pub struct KeyspaceFacts {
     pub referrers: Vec<Referrer>,
     /// Value of the annotation that confirms the deletion of keyspaces.
     pub confirmed: String,
@@ -51,7 +51,7 @@ pub struct Plan {
 }
 
 /// Decides about records and the next calls.
-pub fn plan(recorded: &[Record], seen: &Seen) -> Plan {
+pub fn plan(recorded: &[Record], seen: &KeyspaceFacts) -> Plan {
     let mut plan = Plan::default();
     let confirmed: BTreeSet<&str> = confirmed(&seen.confirmed).collect();
     for record in recorded {
@@ -120,7 +120,7 @@ pub fn keyspace(record: &Record) -> Option<Keyspace> {
 
 impl Plan {
     /// Updates a record, or drops it if everything else is deleted.
-    fn keep(&mut self, record: &Record, seen: &Seen, confirmed: &BTreeSet<&str>) {
+    fn keep(&mut self, record: &Record, seen: &KeyspaceFacts, confirmed: &BTreeSet<&str>) {
         let mut record = record.clone();
         let refers = seen.referrers.iter().any(|one| one.uid == record.uid);
         let is_confirmed = confirmed.contains(record.uid.as_str());
@@ -178,7 +178,7 @@ impl Plan {
     }
 
     /// Creates records for ControlPlanes without one, the oldest first.
-    fn admit(&mut self, seen: &Seen) {
+    fn admit(&mut self, seen: &KeyspaceFacts) {
         let known = |plan: &Self, uid: &str| plan.records.iter().any(|record| record.uid == uid);
         let mut new: Vec<&Referrer> = seen.referrers.iter().collect();
         new.retain(|one| !known(self, &one.uid));

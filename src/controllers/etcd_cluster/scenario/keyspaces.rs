@@ -3,7 +3,7 @@
 use kube::ResourceExt;
 
 use crate::controllers::etcd_cluster::plan::Plan;
-use crate::controllers::etcd_cluster::plan::keyspaces::{Referrer, Seen};
+use crate::controllers::etcd_cluster::plan::keyspaces::{KeyspaceFacts, Referrer};
 use crate::controllers::scenarios::world::World;
 use crate::crd::{ControlPlane, EtcdCluster, Ledger};
 use crate::domain::AccessCall;
@@ -11,7 +11,7 @@ use crate::kube_ext::owner::is_controlled_by_uid;
 use crate::objects::{ledger, names};
 
 /// Who refers to the cluster, and what etcd grants them.
-pub fn seen(cluster: &EtcdCluster, ledger: &Ledger, world: &mut World) -> Seen {
+pub fn seen(cluster: &EtcdCluster, ledger: &Ledger, world: &mut World) -> KeyspaceFacts {
     let name = cluster.name_any();
     let control_planes = world.seed.control_planes.values();
     let refers = |one: &&ControlPlane| {
@@ -38,10 +38,10 @@ pub fn seen(cluster: &EtcdCluster, ledger: &Ledger, world: &mut World) -> Seen {
         }
     };
     let confirmed = cluster.annotations().get(names::ANNOTATION_DELETE_KEYSPACE);
-    let mut seen = Seen {
+    let mut seen = KeyspaceFacts {
         referrers: control_planes.filter(refers).map(referrer).collect(),
         confirmed: confirmed.cloned().unwrap_or_default(),
-        ..Seen::default()
+        ..KeyspaceFacts::default()
     };
     if seen.referrers.is_empty() && ledger.keyspaces.is_empty() {
         return seen;

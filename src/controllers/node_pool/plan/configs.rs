@@ -39,7 +39,7 @@ pub struct WorkerConfigs {
     pub revisions: BTreeMap<String, String>,
     /// What the agent of each machine should find; empty without agents.
     pub wanted: Arc<BTreeMap<NodeName, Wanted>>,
-    versions: Versions,
+    versions: InputVersions,
 }
 
 impl WorkerConfigs {
@@ -62,7 +62,7 @@ impl WorkerConfigs {
 
 /// Changes with every input of the machine configs, and with their Secrets.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Versions {
+struct InputVersions {
     /// Release of Seedbed: another one may write other files.
     release: &'static str,
     generation: Option<i64>,
@@ -78,7 +78,7 @@ struct Versions {
     secrets: BTreeMap<String, (Option<String>, Option<String>)>,
 }
 
-impl Versions {
+impl InputVersions {
     fn of(
         observed: &Observed,
         ca_pem: &str,
@@ -133,7 +133,7 @@ pub fn configs(
         }
     }
     let config_name = |slot: &str| facts.maker().config_name(slot);
-    let versions = Versions::of(facts.observed, facts.ca_pem, &slots, config_name);
+    let versions = InputVersions::of(facts.observed, facts.ca_pem, &slots, config_name);
     let same = facts.in_place.filter(|known| known.versions == versions);
     if let Some(known) = same {
         return Ok(Configs {
@@ -165,7 +165,7 @@ fn rendered(
     facts: &Facts<'_>,
     slots: Vec<(&str, Option<&Token>)>,
     agents: &PkiState,
-    versions: Versions,
+    versions: InputVersions,
 ) -> Result<Configs, Vec<Problem>> {
     let mut publications = Vec::new();
     let (mut revisions, mut wanted) = (BTreeMap::new(), BTreeMap::new());
@@ -309,7 +309,7 @@ mod tests {
     use crate::minimal;
     use crate::pki::state::FoundCa;
 
-    fn versions(world: &Value) -> Versions {
+    fn versions(world: &Value) -> InputVersions {
         let secret = |(name, of): (&String, &Value)| {
             let metadata = json!({"name": name, "uid": of[0], "resourceVersion": of[1]});
             let secret: Secret = serde_json::from_value(json!({"metadata": metadata})).unwrap();
@@ -342,7 +342,7 @@ mod tests {
         let slots = [("w-1", token.as_ref())];
         let slots = &slots[..usize::from(world["needed"] == true)];
         let ca = world["ca"].as_str().unwrap();
-        Versions::of(&observed, ca, slots, |slot| format!("prod-{slot}"))
+        InputVersions::of(&observed, ca, slots, |slot| format!("prod-{slot}"))
     }
 
     #[test]

@@ -18,11 +18,11 @@ fn referrer(uid: &str, created: i64, published: bool) -> Referrer {
     }
 }
 
-fn seen(referrers: Vec<Referrer>, access: Option<Access>) -> Seen {
-    Seen {
+fn seen(referrers: Vec<Referrer>, access: Option<Access>) -> KeyspaceFacts {
+    KeyspaceFacts {
         referrers,
         access,
-        ..Seen::default()
+        ..KeyspaceFacts::default()
     }
 }
 
@@ -193,7 +193,7 @@ fn who_is_left_of_two_takes_over_the_keys_of_no_prefix() {
     ] {
         let mut records = records.clone();
         records[0].phase = phase;
-        let left = Seen {
+        let left = KeyspaceFacts {
             confirmed: "a-uid".to_owned(),
             ..seen(vec![referrer("b-uid", 20, true)], Some(access.clone()))
         };
@@ -278,7 +278,7 @@ fn keys_in_use_are_never_deleted_by_a_confirmation() {
         filled: BTreeSet::from(["/a-uid".to_owned()]),
         ..Access::default()
     };
-    let confirmed = Seen {
+    let confirmed = KeyspaceFacts {
         confirmed: "a-uid, unknown".to_owned(),
         ..seen(all, Some(access))
     };
@@ -294,7 +294,7 @@ fn keys_in_use_are_never_deleted_by_a_confirmation() {
 /// In such an etcd, a user can watch every key that sorts after its own first one.
 #[test]
 fn nobody_shares_an_etcd_that_does_not_keep_users_apart() {
-    let leaky = |referrers| Seen {
+    let leaky = |referrers| KeyspaceFacts {
         leaky: Some("3.7.0".to_owned()),
         ..seen(referrers, Some(Access::default()))
     };

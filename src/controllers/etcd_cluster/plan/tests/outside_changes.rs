@@ -1,7 +1,7 @@
 //! Changes that others have made to etcd: a member that nobody recorded, a store that has gone back, a removal by hand.
 
 use super::super::Members;
-use super::super::keyspaces::{Referrer, Seen};
+use super::super::keyspaces::{KeyspaceFacts, Referrer};
 use super::*;
 use crate::domain::Access;
 
@@ -102,10 +102,10 @@ fn nobodys_users_are_changed_while_another_cluster_answers() {
         created: 0,
         published: false,
     };
-    observed.keyspaces = Some(Seen {
+    observed.keyspaces = Some(KeyspaceFacts {
         referrers: vec![referrer],
         access: Some(Access::default()),
-        ..Seen::default()
+        ..KeyspaceFacts::default()
     });
     let mut calls = |observed: &Observed| {
         let plan = plan(observed, &mut world.history, at(world.now));

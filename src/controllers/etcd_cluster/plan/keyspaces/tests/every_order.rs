@@ -16,11 +16,11 @@ struct World {
 }
 
 impl World {
-    fn seen(&self) -> Seen {
+    fn seen(&self) -> KeyspaceFacts {
         let referrers = self.present.iter();
         let referrers = referrers.map(|(uid, published)| referrer(uid, 0, *published));
         let confirmed: Vec<&str> = self.confirmed.iter().copied().collect();
-        Seen {
+        KeyspaceFacts {
             confirmed: confirmed.join(","),
             ..seen(referrers.collect(), Some(self.etcd.access.clone()))
         }
