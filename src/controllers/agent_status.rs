@@ -1,11 +1,13 @@
 //! What a status says about agents, their reports, and the certificates that machines serve. Pure.
 
+use std::time::Duration;
+
 use jiff::Timestamp;
 
 use crate::bounds::Bound;
 use crate::conditions::{AGENTS_CONNECTED, Cause, Conditions, Reason};
 use crate::crd::{AgentStatus, MachineStatus, ServedCertificate};
-use crate::domain::{NodeName, Profile, rfc3339, untrusted};
+use crate::domain::{ControlPlane, NodeName, Profile, rfc3339, untrusted};
 use crate::machine::{Account, Accounts, Deviation, Impact, MachineReport};
 use crate::pki::policy::BACKDATE;
 use crate::rollout::{Attempts, MachineAnswers, ServedCertificates, TlsServer};
@@ -67,9 +69,11 @@ pub fn in_use(answers: &MachineAnswers) -> impl Iterator<Item = (String, Timesta
 
 /// The same for kubelets, if API servers verify them. Before Kubernetes 1.36, a kubelet shows API servers the certificate that it
 /// has started with (kubernetes#133001).
-pub fn of_kubelets(answers: &MachineAnswers, profile: Profile) -> Vec<(String, Timestamp)> {
-    let machines = answers.certificates.iter();
-    let verified = machines.filter(|_| profile == Profile::Hardened);
+pub fn of_kubelets(answers: &MachineAnswers, spec: &ControlPlane) -> Vec<(String, Timestamp)> {
+    // Kubelets are asked once an hour. A short-lived certificate could seem expired although it was replaced.
+    let counts =
+        spec.profile == Profile::Hardened && spec.leaf_validity >= Duration::from_hours(24);
+    let verified = answers.certificates.iter().filter(|_| counts);
     let served = verified.filter_map(|(machine, served)| {
         let at = *served.get(&TlsServer::Kubelet)?;
         Some((format!("what the kubelet on {machine} serves"), at))

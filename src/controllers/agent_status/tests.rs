@@ -144,8 +144,12 @@ fn the_certificate_of_a_kubelet_counts_if_api_servers_verify_it() {
         ..MachineAnswers::default()
     };
     let expected = [("what the kubelet on cp-1 serves".to_owned(), at)];
-    assert_eq!(of_kubelets(&answers, Profile::Hardened), expected);
-    assert_eq!(of_kubelets(&answers, Profile::Standard), []);
+    let mut spec = fixture::control_plane(1);
+    assert_eq!(of_kubelets(&answers, &spec), []);
+    spec.profile = Profile::Hardened;
+    assert_eq!(of_kubelets(&answers, &spec), expected);
+    spec.leaf_validity = Duration::from_mins(30);
+    assert_eq!(of_kubelets(&answers, &spec), []);
 }
 
 /// A rollout waits for API servers and etcd members that serve an old certificate, but not for kubelets.

@@ -231,7 +231,7 @@ fn conditions(facts: &Facts<'_>, stored: &ControlPlaneStatus) -> Conditions {
         if let Progress::Published { live, .. } = facts.progress {
             expiries.extend(in_use(&live.answers));
             if let Some(Resolved { control_plane, .. }) = facts.resolved {
-                expiries.extend(of_kubelets(&live.answers, control_plane.profile));
+                expiries.extend(of_kubelets(&live.answers, control_plane));
             }
         }
         let known = stored.certificates.as_ref();
