@@ -19,7 +19,7 @@ const DEADLINE: Duration = Duration::from_secs(5);
 /// After [`Bound::EventsOfReason`] events, one more may be published in each such period.
 const PERIOD: Duration = Duration::from_secs(300);
 /// Maximum number of events that are remembered to recognize repeats.
-const REMEMBERED: usize = 1_024;
+const REMEMBERED: usize = 256;
 
 /// An event to publish.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,10 +46,12 @@ pub struct Events {
 }
 
 /// Recently published events.
+#[derive(Default)]
 struct Recent {
-    /// Keeps every event for some minutes, however many there are.
-    recorder: Recorder,
-    /// Number of events that `recorder` has published.
+    /// One per note: a recorder takes an event with another note for a repeat, and keeps only the first note. It remembers
+    /// every event, however many there are.
+    recorders: HashMap<String, Recorder>,
+    /// Number of events that `recorders` have published.
     published: usize,
     budgets: Budgets,
 }
@@ -89,36 +91,33 @@ impl Events {
             controller: controller.to_owned(),
             instance: Some(replica.to_owned()),
         };
-        let recent = Recent {
-            recorder: Recorder::new(client.clone(), reporter.clone()),
-            published: 0,
-            budgets: Budgets::default(),
-        };
         Self {
             client,
             reporter,
-            recent: Arc::new(Mutex::new(recent)),
+            recent: Arc::default(),
             clock,
             metrics,
         }
     }
 
     /// The recorder for an event about `object`; `None` if there were too many with this reason.
-    fn recorder(&self, object: &ObjectReference, reason: &'static str) -> Option<Recorder> {
+    fn recorder(&self, object: &ObjectReference, spec: &EventSpec) -> Option<Recorder> {
         let (uid, now) = (
             object.uid.clone().unwrap_or_default(),
             self.clock.monotonic(),
         );
         let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
-        if !recent.budgets.take(uid, reason, now) {
+        if !recent.budgets.take(uid, spec.reason, now) {
             return None;
         }
         if recent.published == REMEMBERED {
-            recent.recorder = Recorder::new(self.client.clone(), self.reporter.clone());
+            recent.recorders.clear();
             recent.published = 0;
         }
         recent.published += 1;
-        Some(recent.recorder.clone())
+        let recorder = recent.recorders.entry(shortened(&spec.note).to_owned());
+        let new = || Recorder::new(self.client.clone(), self.reporter.clone());
+        Some(recorder.or_insert_with(new).clone())
     }
 
     /// Publishes an event about `object`, unless there were too many with this reason. Logs and counts a failure, but
@@ -141,7 +140,7 @@ impl Events {
         K: Resource<DynamicType = ()>,
     {
         let reference = object.object_ref(&());
-        let Some(recorder) = self.recorder(&reference, spec.reason) else {
+        let Some(recorder) = self.recorder(&reference, spec) else {
             return;
         };
         let event = Event {
@@ -252,6 +251,21 @@ pub(crate) mod tests {
         clock.advance(PERIOD * 100);
         assert_eq!(published(&object(1), &SPEC).await, burst);
         assert_eq!(events.recent.lock().unwrap().budgets.0.len(), 1);
+    }
+
+    /// In a rollout, one machine after another gets new files.
+    #[tokio::test]
+    async fn an_event_with_another_note_is_no_repeat() {
+        let (client, sent) = noting();
+        let (events, ..) = events(client);
+        for machine in ["cp-1", "cp-2", "cp-1"] {
+            let note = format!("{machine} has new files");
+            events
+                .publish(&object(1), &EventSpec { note, ..SPEC })
+                .await;
+        }
+        let expected = [http::Method::POST, http::Method::POST, http::Method::PATCH];
+        assert_eq!(*sent.lock().unwrap(), expected);
     }
 
     /// Whoever creates and deletes objects again and again causes an event about each.

@@ -49,7 +49,7 @@ pub fn lasting(adopted: &[AdoptedSecret]) -> String {
 }
 
 /// An event about newly adopted Secrets, because whoever created them can act for the cluster. One event names all of
-/// them, since events with the same reason become a series.
+/// them, since only so many events with one reason are published.
 pub fn event(before: &[AdoptedSecret], now: &[AdoptedSecret]) -> Option<EventSpec> {
     let added = now.iter().filter(|one| !before.contains(one));
     let new = added.map(|one| match &one.fingerprint {
