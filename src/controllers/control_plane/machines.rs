@@ -35,12 +35,12 @@ pub async fn probe_machines(
             ..Live::default()
         });
     }
-    let (control_plane, trust) = (&published.resolved.control_plane, &found.trust);
+    let control_plane = &published.resolved.control_plane;
     let served = of_running_release(object, control_plane);
     let release = control_plane.version;
     let origins = etcd::origins(published.etcd, release, &found.revisions, &found.wanted);
     let probed = async {
-        let probed = probe::probe(object, &served, trust, origins, to_release, context);
+        let probed = probe::probe(object, &served, found, origins, to_release, context);
         let reported = agents::ask(published);
         let (probed, reported) = futures::join!(probed, reported);
         let mut live = Live {

@@ -13,8 +13,8 @@ use crate::controllers::memory::{Expiring, Watched};
 use crate::controllers::requeue::StatusChange;
 use crate::controllers::served_certificates::ServedMemory;
 use crate::controllers::unchanged::Unchanged;
-use crate::crd::PublishedVersions;
-use crate::domain::NodeName;
+use crate::crd::{Arg, PublishedVersions};
+use crate::domain::{KubeVersion, NodeName};
 use crate::machine::{Accounts, Wanted};
 use crate::pki::KeyPair;
 use crate::workload::Resume;
@@ -67,6 +67,9 @@ pub struct InOrder {
     pub agents: Option<AgentTrust>,
     /// What agents have reported, compared with `wanted`.
     pub accounts: Expiring<Accounts>,
+    /// The release and the signing argument with which the objects in the workload cluster were last in place. Nothing else
+    /// that they are rendered from can change while this is valid.
+    pub objects: Expiring<(KubeVersion, Option<Arg>)>,
 }
 
 /// The CA that workload API servers are verified with, and the operator's own identity there.

@@ -11,7 +11,7 @@ use kube::Client;
 use sha2::{Digest, Sha256};
 
 use super::live::{Live, ready};
-use super::memory::{Context, Trust};
+use super::memory::{Context, InOrder, Trust};
 use super::published::Published;
 use super::{drain, leaders, leftovers};
 use crate::conditions::EventReason;
@@ -55,7 +55,7 @@ impl Live {
 pub async fn probe(
     object: &ControlPlaneObject,
     control_plane: &ControlPlane,
-    trust: &Trust,
+    found: &InOrder,
     mut origins: BTreeMap<String, Origin>,
     to_release: &[NodeName],
     context: &Context<'_>,
@@ -63,7 +63,7 @@ pub async fn probe(
     let asked = control_plane
         .machines
         .iter()
-        .map(|machine| ask(machine, &control_plane.namespace, trust, context));
+        .map(|machine| ask(machine, &control_plane.namespace, &found.trust, context));
     let mut answers = join_all(asked).await;
     let status = object.status.as_ref();
     let rollout = status.and_then(|status| status.rollout.as_ref());
@@ -91,7 +91,7 @@ pub async fn probe(
         bring_in_place(
             object,
             control_plane,
-            trust,
+            found,
             &origins,
             &client,
             context,
@@ -169,7 +169,7 @@ async fn ask(machine: &Machine, namespace: &str, trust: &Trust, context: &Contex
 async fn bring_in_place(
     object: &ControlPlaneObject,
     control_plane: &ControlPlane,
-    trust: &Trust,
+    found: &InOrder,
     origins: &BTreeMap<String, Origin>,
     client: &Client,
     context: &Context<'_>,
@@ -177,18 +177,29 @@ async fn bring_in_place(
 ) {
     let machines = control_plane.machines.iter();
     let names: Vec<NodeName> = machines.map(|machine| machine.name.clone()).collect();
+    let trust = &found.trust;
     let mut signing = signing_argument(control_plane, &trust.ca_pem, trust.signs);
     if let Some(argument) = &signing
         && !workload::controller_managers_run_with(client, &names, argument).await
     {
         signing = None;
     }
-    let desired = || workload::desired_objects_signed_by(control_plane, &trust.ca_pem, signing);
-    let objects = match context.load.compute(object, desired).await {
-        Ok(objects) => objects,
-        Err(error) => return live.problems.push(error.to_string()),
-    };
-    let objects_in_place = bring_objects(object, &objects, client, context, live).await;
+    let (inputs, now) = ((control_plane.version, signing), context.clock.monotonic());
+    let known = found.objects.get(now, Duration::MAX);
+    let mut objects_in_place = known.is_some_and(|known| *known == inputs)
+        && context.memory.objects.get(now, OBJECTS_PERIOD).is_some();
+    if !objects_in_place {
+        let signing = inputs.1.clone();
+        let desired = || workload::desired_objects_signed_by(control_plane, &trust.ca_pem, signing);
+        let objects = match context.load.compute(object, desired).await {
+            Ok(objects) => objects,
+            Err(error) => return live.problems.push(error.to_string()),
+        };
+        objects_in_place = bring_objects(object, &objects, client, context, live).await;
+        if objects_in_place {
+            found.objects.put(Arc::new(inputs), now);
+        }
+    }
     match workload::nodes(client, &names).await {
         Ok(nodes) => live.nodes = nodes,
         Err(error) => {

@@ -85,6 +85,7 @@ pub async fn publish(
         wanted,
         agents,
         accounts: Expiring::default(),
+        objects: Expiring::default(),
         expiries: observed.expiries.clone(),
         trust: Trust {
             identity,
