@@ -87,8 +87,7 @@ end_asides() {
 }
 
 # Compiles the testbed's Go programs while Cargo and the first tests leave CPU time. A test that needs one of them waits for the
-# lock and then only has to link it. The flags have to be those of `build_into` in tests/testbed/src/build.rs, or Go
-# compiles everything twice.
+# lock and then only has to link it.
 compile_go() {
     local component folder package
     for component in kubernetes etcd helm etcd-3.6 coredns containerd; do
@@ -99,8 +98,7 @@ compile_go() {
             mkdir -p "$folder"
             (
                 cd "tests/testbed/go/$component"
-                CGO_ENABLED=0 GOFLAGS="" flock "$folder/lock" \
-                    go list -export -trimpath -buildvcs=false "$package"
+                flock "$folder/lock" ../go.sh list -export "$package"
             ) || true
         fi
     done

@@ -268,12 +268,9 @@ fn gates_of_kubeadm(program: &Path) -> Result<BTreeSet<Flag>> {
 
 fn of_etcd(etcd: Component) -> Result<BTreeSet<Flag>> {
     let modules = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/testbed/go");
-    let mut go = Command::new("go");
-    // With the settings of the other builds, so that most of it is in Go's cache.
+    let mut go = Command::new(modules.join("go.sh"));
     go.current_dir(modules.join(etcd.name()))
-        .env("CGO_ENABLED", "0")
-        .env("GOFLAGS", "")
-        .args(["run", "-trimpath", "../flags/etcd.go"]);
+        .args(["run", "../flags/etcd.go"]);
     parse(&mut go)
 }
 

@@ -191,7 +191,8 @@ impl Component {
             .join(format!("{version}-{key}")))
     }
 
-    // A hash of everything that goes into the build apart from the Go toolchain.
+    // A hash of everything that goes into the build, apart from the Go toolchain and the settings of `go.sh`: programs do
+    // the same with any of them.
     fn key(self, version: &str) -> Result<String> {
         let mut hash = Sha256::new();
         let mut add = |bytes: &[u8]| {
@@ -308,27 +309,23 @@ pub fn source(module: &str) -> Result<PathBuf> {
     Ok(folder.into())
 }
 
+/// `go build` in the folder of a module, with the testbed's settings. The caller adds the package.
+fn go_build(module: &Path, linker_flags: &str, output: &Path) -> Command {
+    let mut go = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/go/go.sh"));
+    go.current_dir(module)
+        .args(["build", "-ldflags", linker_flags, "-o"])
+        .arg(output);
+    go
+}
+
 fn build_into(component: Component, dir: &Path, log: &Path) -> Result<()> {
     use std::os::unix::fs::{PermissionsExt, symlink};
 
     let version = component.version()?;
     let flags = component.linker_flags(&version)?;
     for (name, package) in component.binaries() {
-        let mut go = Command::new("go");
-        // The same flags as in `compile_go` of tests/run.sh, which compiles packages ahead.
-        go.current_dir(component.source())
-            .env("CGO_ENABLED", "0")
-            .env("GOFLAGS", "")
-            .args([
-                "build",
-                "-trimpath",
-                "-buildvcs=false",
-                "-ldflags",
-                &flags,
-                "-o",
-            ])
-            .arg(dir.join(name))
-            .arg(package);
+        let mut go = go_build(&component.source(), &flags, &dir.join(name));
+        go.arg(package);
         progress::run(&format!("build {name} {version}"), &go, log)?;
     }
     if let [(first, _), ..] = component.binaries() {

@@ -1,12 +1,11 @@
 //! Builds other releases of Kubernetes than the testbed's own.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use anyhow::{Context, Result};
 
 use super::super::{cache, progress};
-use super::{Component, source};
+use super::{Component, go_build, source};
 
 /// The newest available patch release of each older minor release.
 pub const OLDER_RELEASES: [&str; 3] = ["1.34.4", "1.35.12", "1.36.8"];
@@ -26,14 +25,8 @@ pub fn of_release(program: &str, version: &str) -> Result<PathBuf> {
         std::fs::write(folder.join("go.mod"), release_module(version)?)?;
         let flags = Component::Kubernetes.linker_flags(version)?;
         let fresh = folder.join("new");
-        let mut go = Command::new("go");
-        go.current_dir(&folder)
-            .env("CGO_ENABLED", "0")
-            .env("GOFLAGS", "-mod=mod")
-            .args(["build", "-trimpath", "-buildvcs=false", "-ldflags", &flags])
-            .arg("-o")
-            .arg(&fresh)
-            .arg(".");
+        let mut go = go_build(&folder, &flags, &fresh);
+        go.args(["-mod=mod", "."]);
         let log = folder.join("build.log");
         progress::run(&format!("build kubernetes {version}"), &go, &log)?;
         std::fs::rename(&fresh, &built)?;
