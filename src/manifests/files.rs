@@ -8,8 +8,8 @@ use super::controller_manager::SIGNING_CERTIFICATE;
 use super::kubeconfig::{KubeconfigCa, KubeconfigClient, client_kubeconfig};
 use super::os_preparation::Prepared;
 use super::place::{
-    HEALTHCHECK_CLIENT, KUBELET, PkiFolder, Place, component_folder, kubeadm_kubeconfig,
-    mounted_kubeconfig, mounts, place,
+    HEALTHCHECK_CLIENT, PkiFolder, Place, component_folder, kubeadm_kubeconfig, mounted_kubeconfig,
+    mounts, place,
 };
 use super::pod::to_manifest;
 use super::{
@@ -165,6 +165,10 @@ impl Renderer<'_> {
                     self.client(files, name, endpoint, spec, pair)?
                 }
                 Place::Component(name) => self.component(files, name, &local, spec, pair)?,
+                Place::Kubelet { is_local } => {
+                    let server = if is_local { &local } else { endpoint };
+                    self.kubelet_client(files, server, spec, pair)?
+                }
                 Place::Agent => files.extend(self.agent(pair)?),
             }
         }
@@ -199,10 +203,7 @@ impl Renderer<'_> {
         Ok(files)
     }
 
-    /// A kubeconfig at kubeadm's path, with an embedded certificate and key unless it is the kubelet's.
-    ///
-    /// A kubelet requests each new certificate with this one, and reads it only at its start if it is embedded. If nobody may
-    /// sign its requests, it stays embedded: only then can the kubelet use it in place of an expired one.
+    /// A kubeconfig at kubeadm's path, with an embedded certificate and key.
     fn client(
         &self,
         files: &mut Vec<NodeFile>,
@@ -211,19 +212,37 @@ impl Renderer<'_> {
         spec: &CertSpec,
         client: &KeyPair,
     ) -> Result<(), ManifestError> {
-        let (folder, ca) = (&self.control_plane.certificates_dir, &self.cluster.ca);
-        let [ca_file, own] = ["ca.crt", KUBELET_CLIENT].map(|name| format!("{folder}/{name}"));
-        let embedded = KubeconfigClient::Embedded(client);
-        let (ca, user) = if self.control_plane.profile == Profile::Kubeadm {
-            (KubeconfigCa::Embedded(&ca.certificate_pem), embedded)
-        } else if name == KUBELET && ca.key_pem.is_some() {
-            let both = [client.certificate_pem.as_str(), client.key_pem.as_str()].concat();
-            files.push(NodeFile::new(own.as_str(), 0o600, both));
-            (KubeconfigCa::File(&ca_file), KubeconfigClient::File(&own))
-        } else {
-            (KubeconfigCa::File(&ca_file), embedded)
+        let ca_file = format!("{}/ca.crt", self.control_plane.certificates_dir);
+        let ca = match self.control_plane.profile {
+            Profile::Kubeadm => KubeconfigCa::Embedded(&self.cluster.ca.certificate_pem),
+            Profile::Standard | Profile::Hardened => KubeconfigCa::File(&ca_file),
         };
+        let user = KubeconfigClient::Embedded(client);
         files.push(self.kubeconfig(kubeadm_kubeconfig(name), server, ca, spec, user)?);
+        Ok(())
+    }
+
+    /// The kubelet's kubeconfig, and one file with its certificate and key, which one rename replaces.
+    ///
+    /// A kubelet requests each new certificate with this one, and reads it only at its start if it is embedded. If nobody may
+    /// sign its requests, it stays embedded: only then can the kubelet use it in place of an expired one.
+    fn kubelet_client(
+        &self,
+        files: &mut Vec<NodeFile>,
+        server: &HostPort,
+        spec: &CertSpec,
+        client: &KeyPair,
+    ) -> Result<(), ManifestError> {
+        if self.control_plane.profile == Profile::Kubeadm || self.cluster.ca.key_pem.is_none() {
+            return self.client(files, "kubelet", server, spec, client);
+        }
+        let folder = &self.control_plane.certificates_dir;
+        let [ca_file, own] = ["ca.crt", KUBELET_CLIENT].map(|name| format!("{folder}/{name}"));
+        let both = [client.certificate_pem.as_str(), client.key_pem.as_str()].concat();
+        files.push(NodeFile::new(own.as_str(), 0o600, both));
+        let ca = KubeconfigCa::File(&ca_file);
+        let user = KubeconfigClient::Files(&own, &own);
+        files.push(self.kubeconfig(kubeadm_kubeconfig("kubelet"), server, ca, spec, user)?);
         Ok(())
     }
 
@@ -243,17 +262,16 @@ impl Renderer<'_> {
         files.extend(pki.pair("client", client));
         let mut path = mounted_kubeconfig(name, self.control_plane.profile);
         if mounts(files, name, &path) {
-            let (ca, user) = (
-                KubeconfigCa::Embedded(ca_pem),
-                KubeconfigClient::Embedded(client),
-            );
+            let ca = KubeconfigCa::Embedded(ca_pem);
+            let user = KubeconfigClient::Embedded(client);
             files.push(self.kubeconfig(kubeadm_kubeconfig(name), server, ca, spec, user)?);
         } else {
             // The user's volume may have kubeadm's path, and the pod would never reload a certificate in a copy.
             path = kubeadm_kubeconfig(name);
         }
-        let (ca, own) = (format!("{folder}/ca.crt"), format!("{folder}/client"));
-        let (ca, user) = (KubeconfigCa::File(&ca), KubeconfigClient::Files(&own));
+        let [ca, own, key] =
+            ["ca.crt", "client.crt", "client.key"].map(|name| format!("{folder}/{name}"));
+        let (ca, user) = (KubeconfigCa::File(&ca), KubeconfigClient::Files(&own, &key));
         files.push(self.kubeconfig(path, server, ca, spec, user)?);
         Ok(())
     }

@@ -39,10 +39,8 @@ pub enum KubeconfigCa<'a> {
 pub enum KubeconfigClient<'a> {
     /// Embedded. Clients read them only at startup.
     Embedded(&'a KeyPair),
-    /// Path of two files, without `.crt` and `.key`. Clients reload them when they change.
-    Files(&'a str),
-    /// Path of one file with both, which one rename replaces.
-    File(&'a str),
+    /// Paths of the certificate and of the key, which may be one file. Clients reload them when they change.
+    Files(&'a str, &'a str),
 }
 
 /// The kubeconfig with which `user` reaches the control plane's API at `server`.
@@ -75,18 +73,10 @@ pub fn kubeconfig(parts: &Kubeconfig<'_>) -> Result<String, ManifestError> {
             };
             with_user(cluster, parts.user, user)
         }
-        KubeconfigClient::Files(path) => {
-            let (certificate, key) = (format!("{path}.crt"), format!("{path}.key"));
+        KubeconfigClient::Files(certificate, key) => {
             let user = User::Files {
-                client_certificate: &certificate,
-                client_key: &key,
-            };
-            with_user(cluster, parts.user, user)
-        }
-        KubeconfigClient::File(path) => {
-            let user = User::Files {
-                client_certificate: path,
-                client_key: path,
+                client_certificate: certificate,
+                client_key: key,
             };
             with_user(cluster, parts.user, user)
         }

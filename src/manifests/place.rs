@@ -12,7 +12,6 @@ pub(super) const HEALTHCHECK_CLIENT: &str = "etcd/healthcheck-client";
 const LOCAL_MODE: &str = "ControlPlaneKubeletLocalMode";
 
 const SCHEDULER: &str = "scheduler";
-pub(super) const KUBELET: &str = "kubelet";
 
 /// Where a leaf certificate goes. Kubeconfigs are named without `.conf`.
 pub(super) enum Place {
@@ -25,6 +24,9 @@ pub(super) enum Place {
     /// In the [`component_folder`], to which the [`mounted_kubeconfig`] with this name refers. It is for the machine's own API
     /// server.
     Component(&'static str),
+    /// In the kubelet's kubeconfig, or in a file to which that refers. It is for the machine's own API server if `is_local`,
+    /// otherwise for the control plane's endpoint.
+    Kubelet { is_local: bool },
     /// In the agent's own folder, with its other files.
     Agent,
 }
@@ -47,10 +49,9 @@ pub(super) fn place(leaf: Leaf, control_plane: &ControlPlane) -> Place {
         Leaf::SuperAdminKubeconfig => Place::EndpointKubeconfig("super-admin"),
         Leaf::ControllerManagerKubeconfig => component("controller-manager"),
         Leaf::SchedulerKubeconfig => component(SCHEDULER),
-        Leaf::KubeletKubeconfig if control_plane.is_gate_off(LOCAL_MODE) => {
-            Place::EndpointKubeconfig(KUBELET)
-        }
-        Leaf::KubeletKubeconfig => Place::LocalKubeconfig(KUBELET),
+        Leaf::KubeletKubeconfig => Place::Kubelet {
+            is_local: !control_plane.is_gate_off(LOCAL_MODE),
+        },
         Leaf::KubeletServer => Place::Pair(SERVING_CERTIFICATE),
         Leaf::Agent => Place::Agent,
     }

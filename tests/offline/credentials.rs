@@ -114,7 +114,14 @@ fn is_own(key: &str, value: &str, machine: &MachineSpec, own: &BTreeSet<String>)
         _ => None,
     };
     let text = content.and_then(|content| String::from_utf8(content).ok());
-    text.is_some_and(|text| text.lines().all(|line| own.contains(line)))
+    text.is_some_and(|text| own.contains(text.trim_end()) || is_own_pair(&text))
+}
+
+/// Whether this is a leaf certificate of the cluster followed by its key, as in `kubelet-client.pem`.
+fn is_own_pair(text: &str) -> bool {
+    let mut pairs = golden::leaves().into_values();
+    pairs
+        .any(|pair| text.strip_prefix(pair.certificate_pem.as_str()) == Some(pair.key_pem.as_str()))
 }
 
 #[test]
@@ -143,6 +150,7 @@ fn a_credential_of_the_seed_would_be_found() {
         with_user("token: 0123456789"),
         with_user("tokenFile: /var/run/secrets/token"),
         with_user(&format!("client-certificate-data: {certificate}")),
+        with_user("client-key-data: ''"),
         with_user("client-certificate: /etc/seedbed/agent/seed.crt"),
         "<key seed>\n".to_owned(),
         "eyJhbGciOi".to_owned(),

@@ -62,6 +62,7 @@ impl Credentials for StandIns {
     }
 }
 
+/// Always with a key: only the CA's Secret tells that its key is elsewhere, and a diff does not read that.
 fn authority(ca: Ca) -> Authority {
     pair(format!("{CERTIFICATE}CA {}\n", ca.common_name())).into()
 }

@@ -53,6 +53,8 @@ impl Object {
 
 /// Name of the control plane that the node pools refer to.
 pub const BASE: &str = "base";
+/// Part of the message for an object that its namespace has no room for.
+pub const NAMESPACE_FULL: &str = "the objects of this kind in this namespace have more than";
 const KILO: usize = 1_000;
 
 fn control_plane(name: &str, change: impl FnOnce(&mut Value)) -> Object {
@@ -281,7 +283,7 @@ fn numbers() -> Vec<Input> {
         ),
         row(
             "60 objects of 240 KB",
-            "InvalidObject",
+            NAMESPACE_FULL,
             (0..60).map(|n| padded(&format!("crowd-{n}"), 29)).collect(),
         ),
         row(

@@ -18,7 +18,7 @@ use super::calm::{self, Publishing, percentile};
 use super::health_port::Flood;
 use super::member::{Answer, Member};
 use super::memory_limit::{MemoryLimit, forget_peak, peak_kib};
-use super::objects::{self, BASE, Input, Object, inputs};
+use super::objects::{self, BASE, Input, NAMESPACE_FULL, Object, inputs};
 use super::workload::{Conduct, Double};
 use crate::operator::Operator;
 use crate::operator_objects::{control_plane, silent_control_plane};
@@ -177,12 +177,14 @@ impl Run<'_> {
                     return Ok(());
                 }
                 let mut text = said(space, last).await?;
-                // In a full namespace, an object that is refused as its status grows leaves room for a later one.
-                if input.says == "InvalidObject" {
+                // An object that is refused as its status grows leaves room for a later one. So which ones are refused, and
+                // how many, depends on when statuses are written.
+                if input.says == NAMESPACE_FULL {
                     let before = others.iter().rev().take(AT_ONCE);
                     for object in before.filter(|object| object.plural == last.plural) {
                         text += &said(space, object).await?;
                     }
+                    ensure!(text.contains("InvalidObject"), "{text}");
                 }
                 let told = text.contains(input.says) && text.contains("reason");
                 ensure!(told, "{text}");

@@ -206,7 +206,11 @@ impl Machine {
             loop {
                 let seen = match next(&self.settings, on_host) {
                     Ok(None) => break,
-                    Ok(Some((step, _))) => self.take(&step)?,
+                    Ok(Some((RestartStep::Fetch(_), _))) => {
+                        program::stage(&mut manifest("new").as_bytes())?;
+                        Ok(())
+                    }
+                    Ok(Some((step, _))) => self.answer(&step),
                     Err(ChangeError::Refused(refusal)) => Err(refusal.to_string()),
                     Err(error) => return Err(error),
                 };
@@ -216,13 +220,11 @@ impl Machine {
         Ok(())
     }
 
-    /// The result of a step.
-    fn take(&self, step: &RestartStep) -> Result<Result<(), String>, ChangeError> {
+    /// Whether what a step stops or restarts does as it should.
+    fn answer(&self, step: &RestartStep) -> Result<(), String> {
         let reads = match step {
-            RestartStep::Write(_) | RestartStep::Installed(_) => return Ok(Ok(())),
-            RestartStep::Fetch(_) => {
-                program::stage(&mut manifest("new").as_bytes())?;
-                return Ok(Ok(()));
+            RestartStep::Write(_) | RestartStep::Installed(_) | RestartStep::Fetch(_) => {
+                return Ok(());
             }
             RestartStep::Stop(_) => None,
             RestartStep::Restart(pod) => Some(pod.manifest()),
@@ -231,10 +233,10 @@ impl Machine {
         let bad = manifest("bad");
         let is_bad = |path: String| fs::read_to_string(self.place(&path)).unwrap() == bad;
         let fails = self.is_broken || reads.is_some_and(is_bad);
-        Ok(match fails {
+        match fails {
             true => Err(format!("{step}: it has not answered")),
             false => Ok(()),
-        })
+        }
     }
 
     /// The next agent leaves the machine with all old or all new files. If the operator sends the change again, they are new,

@@ -90,7 +90,8 @@ impl Walk {
             tokio::time::sleep(pause).await;
             *added = Some(Instant::now());
         }
-        let answered = self.answered(op, asked, expected).await?;
+        let refused = self.refused(op, asked, expected).await?;
+        let answered = refused.map_or(Ok(()), Err);
         let said = match answered {
             Ok(()) => "accepted".to_owned(),
             Err(refusal) => format!("{refusal:?}"),
@@ -126,16 +127,17 @@ impl Walk {
     }
 
     /// Makes a call. Repeats it, as the operator would, if it fails because of an election or because a member lags behind.
-    async fn answered(
+    /// Returns `None` if etcd has accepted it.
+    async fn refused(
         &mut self,
         op: Op,
         asked: u8,
         expected: Result<(), Refusal>,
-    ) -> Result<Result<(), Refusal>> {
+    ) -> Result<Option<Refusal>> {
         let until = Instant::now() + PATIENCE;
         loop {
             let Err(error) = self.ask(op, asked).await else {
-                return Ok(Ok(()));
+                return Ok(None);
             };
             let text = error.to_string();
             let election = ["leader changed", "possibly due to", "not leader"]
@@ -160,13 +162,13 @@ impl Walk {
             if again && Instant::now() < until {
                 self.counts.repeated += 1;
                 if self.shows(op, asked).await {
-                    return Ok(Ok(()));
+                    return Ok(None);
                 }
                 tokio::time::sleep(AGAIN).await;
                 continue;
             }
             return said
-                .map(Err)
+                .map(Some)
                 .map_err(|text| anyhow!("{op:?} through m{asked}: {text}"));
         }
     }
