@@ -26,6 +26,7 @@ use super::status::{self, Next, Progress};
 use super::{etcd, plan};
 use crate::controllers::machine_secrets::plan::{Blocked, Revisions};
 use crate::controllers::owned_secrets::{is_nobody_elses, without_false_leftovers};
+use crate::controllers::references::digest;
 use crate::controllers::scenarios::agents;
 use crate::controllers::scenarios::seed::Seed;
 use crate::controllers::scenarios::world::{Basis, World};
@@ -95,7 +96,11 @@ pub fn reconcile(object: Arc<ControlPlane>, world: &mut World) -> Duration {
     let inputs = control_plane::Inputs {
         contents: std::mem::take(&mut observed.contents),
     };
-    let mut resolved = match resolve(&with_published(&object, &observed), &inputs) {
+    let (recorded, contents) = (with_published(&object, &observed), digest(&inputs.contents));
+    let known = &mut world.known.control_planes;
+    let last = known.entry(object.name_any()).or_default();
+    let found = last.result_of(&recorded, &contents, |object, _| resolve(object, &inputs));
+    let mut resolved = match found {
         Ok(resolved) => resolved,
         Err(problems) => {
             let progress = Progress::Blocked(Blocked::Stalled(problems));

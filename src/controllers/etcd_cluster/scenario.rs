@@ -12,7 +12,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::ConfigMap;
 use kube::ResourceExt;
 
 use self::agents::look_after;
@@ -119,8 +118,9 @@ fn observe(cluster: &Arc<EtcdCluster>, world: &mut World) -> Observed {
         None => LedgerBackup::Missing,
         Some(found) => {
             let last = world.known.ledgers.entry(name.clone()).or_default();
-            let read = |(found, ours): &(ConfigMap, String)| of_config_map(found, ours, &name);
-            last.result((found.clone(), ours.clone()), read)
+            last.result_of(found, &ours, |found, ours| {
+                of_config_map(found, ours, &name)
+            })
         }
     };
     let marks = marks(&cluster.name_any(), &ours, seed);

@@ -47,8 +47,11 @@ pub fn reconcile(object: Arc<NodePool>, world: &mut World) -> Duration {
     if object.spec.paused == Some(true) {
         return update_status(&object, None, &Progress::Paused, world);
     }
-    let mut observed = observe(&object, &world.seed);
-    let pool = match resolved(&mut observed) {
+    let mut observed = observe(&object, world);
+    let (control_plane, contents) = (observed.control_plane.clone(), observed.contents_digest);
+    let inputs = (Arc::clone(&object), control_plane, contents);
+    let last = world.known.pools.entry(object.name_any()).or_default();
+    let pool = match last.result(inputs, |_| resolved(&mut observed)) {
         Ok(pool) => pool,
         Err(problems) => {
             let progress = Progress::Blocked(Blocked::Stalled(problems));
@@ -67,10 +70,13 @@ pub fn reconcile(object: Arc<NodePool>, world: &mut World) -> Duration {
     update_status(&object, Some(&pool), &progress, world)
 }
 
-fn observe(object: &Arc<NodePool>, seed: &Seed) -> Observed {
-    let cluster = &object.spec.control_plane_ref.name;
+fn observe(object: &Arc<NodePool>, world: &mut World) -> Observed {
+    let (seed, cluster) = (&world.seed, &object.spec.control_plane_ref.name);
     let ca_secret = secret_names::ca(cluster, Ca::Cluster);
-    let ca = FoundCa::read(&ca_secret, seed.secrets.get(&ca_secret));
+    let last = world.known.cas.entry(ca_secret.clone()).or_default();
+    let ca_pem = last.result(seed.secrets.get(&ca_secret).cloned(), |found| {
+        FoundCa::read(&ca_secret, found.as_ref()).certificate()
+    });
     let contents = contents(references(&object.spec), seed);
     let agents_ca = seed.secrets.get(&secret_names::ca(cluster, Ca::Agent));
     let agents_ca = agents_ca.filter(|_| object.spec.has_agent()).cloned();
@@ -78,7 +84,7 @@ fn observe(object: &Arc<NodePool>, seed: &Seed) -> Observed {
     Observed {
         agents_ca: agents_ca.and_then(|ca| data_of(ca, control_plane)),
         control_plane: control_plane.cloned(),
-        ca_pem: ca.certificate(),
+        ca_pem,
         secrets: without_false_leftovers(
             owned_secrets(&**object, names::LABEL_NODE_POOL, seed),
             &**object,

@@ -23,7 +23,7 @@ pub fn ask(wanted: &BTreeMap<NodeName, Wanted>, world: &mut World) -> Accounts {
         let report = report.ok_or_else(|| "nothing listens at port 10270".to_owned());
         let account = report.and_then(|report| {
             let last = known.entry(name.clone()).or_default();
-            last.result((wanted.clone(), report.clone()), |(wanted, report)| {
+            last.result_of(wanted, report, |wanted, report| {
                 wanted.compare(name, report)
             })
         });

@@ -1,13 +1,16 @@
 //! The last results of pure functions, because most reconciles of a scenario call them with the same inputs as the one before.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use k8s_openapi::api::core::v1::ConfigMap;
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 
 use crate::controllers::etcd_cluster::scenario::LedgerBackup;
-use crate::domain::NodeName;
+use crate::crd::{ControlPlane, NodePool};
+use crate::domain::{self, NodeName, Problem};
 use crate::machine::{Account, MachineReport, Wanted};
-use crate::pki::state::{PkiState, Secrets};
+use crate::pki::state::{FoundCa, PkiState, Secrets};
+use crate::resolve::control_plane::Resolved;
 
 /// The last input of a pure function, and what it has returned.
 #[derive(Clone)]
@@ -33,6 +36,28 @@ impl<I: PartialEq, O: Clone> Last<I, O> {
     }
 }
 
+impl<A: Clone + PartialEq, B: Clone + PartialEq, O: Clone> Last<(A, B), O> {
+    /// Like [`result`](Self::result) for two borrowed inputs, which are copied only if they are new.
+    pub fn result_of(&mut self, a: &A, b: &B, function: impl FnOnce(&A, &B) -> O) -> O {
+        match &self.0 {
+            Some(((last_a, last_b), result)) if last_a == a && last_b == b => result.clone(),
+            _ => self.result((a.clone(), b.clone()), |(a, b)| function(a, b)),
+        }
+    }
+}
+
+/// A ControlPlane with the digest of the contents that it refers to, resolved.
+type ResolvedControlPlane = Last<(ControlPlane, [u8; 32]), Result<Resolved, Vec<Problem>>>;
+
+/// A NodePool, its ControlPlane, and the digest of the contents that it refers to.
+type PoolInputs = (Arc<NodePool>, Option<ControlPlane>, [u8; 32]);
+
+/// A NodePool, resolved.
+type ResolvedPool = Last<PoolInputs, Result<domain::NodePool, Vec<Problem>>>;
+
+/// The Secret of a CA, and the certificate in it.
+type CaCertificate = Last<Option<Secret>, FoundCa<String>>;
+
 /// What a machine should have and what its agent reports, compared.
 type Comparison = Last<(Wanted, MachineReport), Result<Account, String>>;
 
@@ -43,6 +68,12 @@ pub struct Known {
     pub ledgers: BTreeMap<String, Last<(ConfigMap, String), LedgerBackup>>,
     /// Certificates and keys by ControlPlane. Reading them verifies every signature.
     pub pki: BTreeMap<String, Last<Secrets, PkiState>>,
+    /// Cluster CAs by Secret, as NodePools read them. Reading one parses its key.
+    pub cas: BTreeMap<String, CaCertificate>,
+    /// ControlPlanes by name.
+    pub control_planes: BTreeMap<String, ResolvedControlPlane>,
+    /// NodePools by name. Resolving one resolves its ControlPlane, too.
+    pub pools: BTreeMap<String, ResolvedPool>,
 }
 
 #[test]

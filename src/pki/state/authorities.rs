@@ -24,6 +24,7 @@ pub struct StoredCa {
 }
 
 /// A CA, as far as its Secret has one.
+#[derive(Clone)]
 pub enum FoundCa<T = Authority> {
     /// The Secret does not exist.
     Absent,
