@@ -14,10 +14,10 @@ fn pair(name: &str) -> KeyPair {
 }
 
 /// The user data of every machine, or why there is none.
-#[allow(dead_code, reason = "each target uses one of the two")]
+#[allow(dead_code, reason = "each target uses some of these")]
 pub fn render(object: &ControlPlane) -> Result<Vec<Vec<u8>>, String> {
     with(
-        object,
+        &resolved(object)?,
         |control_plane, machine, founding, cluster, leaves| {
             let contents = machine_contents(control_plane, machine, founding, cluster, leaves)?;
             let config = contents.assemble(control_plane.size_budget_bytes)?;
@@ -28,13 +28,26 @@ pub fn render(object: &ControlPlane) -> Result<Vec<Vec<u8>>, String> {
 }
 
 /// The files of every machine, before they become user data.
-#[allow(dead_code, reason = "each target uses one of the two")]
+#[allow(dead_code, reason = "each target uses some of these")]
 pub fn contents(object: &ControlPlane) -> Result<Vec<Contents>, String> {
-    with(object, machine_contents)
+    contents_of(&resolved(object)?)
+}
+
+/// Like [`contents`], for a control plane that is resolved already.
+pub fn contents_of(control_plane: &domain::ControlPlane) -> Result<Vec<Contents>, String> {
+    with(control_plane, machine_contents)
+}
+
+fn resolved(object: &ControlPlane) -> Result<domain::ControlPlane, String> {
+    let resolved = resolve(object, &Inputs::default()).map_err(|problems| {
+        assert!(!problems.is_empty(), "refused without a reason");
+        format!("{problems:?}")
+    })?;
+    Ok(resolved.control_plane)
 }
 
 fn with<T>(
-    object: &ControlPlane,
+    control_plane: &domain::ControlPlane,
     make: impl Fn(
         &domain::ControlPlane,
         &Machine,
@@ -43,11 +56,6 @@ fn with<T>(
         &MachinePki,
     ) -> Result<T, MachineConfigError>,
 ) -> Result<Vec<T>, String> {
-    let resolved = resolve(object, &Inputs::default()).map_err(|problems| {
-        assert!(!problems.is_empty(), "refused without a reason");
-        format!("{problems:?}")
-    })?;
-    let control_plane = resolved.control_plane;
     let cluster = ClusterPki {
         ca: pair("ca").into(),
         etcd_ca: Some(pair("etcd").into()),
@@ -69,7 +77,7 @@ fn with<T>(
         state: InitialClusterState::New,
     };
     let one = |machine| {
-        let made = make(&control_plane, machine, &founding, &cluster, &leaves);
+        let made = make(control_plane, machine, &founding, &cluster, &leaves);
         made.map_err(|error| error.to_string())
     };
     control_plane.machines.iter().map(one).collect()

@@ -4,6 +4,7 @@
 mod later_runs;
 mod refusals;
 mod several;
+mod sizes;
 
 use crate::{cloud_init, user_data};
 use std::collections::BTreeMap;
@@ -11,18 +12,6 @@ use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
-
-/// Size limits in bytes for the user data of a control-plane machine with P-256 keys, by profile and whether it has an agent.
-/// EC2 takes 16 KiB.
-const LIMITS: [(&str, bool, usize); 3] = [
-    ("Kubeadm", false, 16_384),
-    ("Standard", true, 14_336),
-    ("Hardened", true, 16_384),
-];
-
-/// An image with its digest, as recommended.
-const AGENT_IMAGE: &str = "registry.example.net/seedbed@sha256:\
-                           f7380ba3115a540ab7f5a8a201dff32e64b4c1a42340ee1a87716ed7a2123f46";
 
 fn example(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -206,52 +195,6 @@ fn modes_are_those_of_kubeadm() {
         .mode()
         & 0o7777;
     assert_eq!(top, 0o700, "the output holds private keys");
-}
-
-#[test]
-fn a_p256_machine_fits_the_promised_size() {
-    for minor in seedbed::versions::supported_minors() {
-        for (profile, has_agent, limit) in LIMITS {
-            fits(&format!("v1.{minor}.1"), profile, has_agent, limit);
-        }
-    }
-}
-
-fn fits(version: &str, profile: &str, has_agent: bool, limit: usize) {
-    let folder = tempfile::tempdir().expect("folder");
-    let (plain, small) = (folder.path().join("plain"), folder.path().join("small"));
-    let pki = folder.path().join("pki");
-    let with = |field: &str| {
-        let agent = format!("{{enabled: {has_agent}, image: \"{AGENT_IMAGE}\"}}");
-        let spec = format!("spec:\n  profile: {profile}\n  agent: {agent}\n  {field}");
-        changed(folder.path(), &manifest("ha.yaml"), |text| {
-            let text = text.replacen("version: v1.37.1", &format!("version: {version}"), 1);
-            text.replacen("spec:", &spec, 1)
-        })
-    };
-    rendered(&with(""), &plain, Some(&pki));
-    let budget = format!("machineConfig: {{sizeBudgetBytes: {limit}}}");
-    rendered(&with(&budget), &small, Some(&pki));
-    for machine in ["cp-1", "cp-2", "cp-3"] {
-        let read = |folder: &Path| {
-            std::fs::read(folder.join(format!("{machine}.user-data"))).expect("user data")
-        };
-        let (stored, compressed) = (read(&plain), read(&small));
-        let document = user_data::document(&stored);
-        println!(
-            "{version} {profile} {machine}: stored {} bytes, document {}, compressed {} (limit {limit})",
-            stored.len(),
-            document.len(),
-            compressed.len()
-        );
-        // Stored as readable text as long as every platform but EC2 takes it.
-        let plain = stored.starts_with(b"#cloud-config\n");
-        assert_eq!(plain, document.len() <= 32_768);
-        assert!(plain || stored.len() <= 16_384);
-        assert!(compressed.len() <= limit);
-        assert!(compressed.starts_with(b"MIME-Version: 1.0\n"));
-        assert_eq!(user_data::document(&compressed), document);
-    }
 }
 
 /// Files get the modes that they have on the machine, except for bits like setuid, which would give rights on this one. The

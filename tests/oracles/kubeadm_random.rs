@@ -17,7 +17,7 @@ use seedbed::domain::ControlPlane;
 use crate::file_differences::Report;
 use crate::kubeadm_files::{certificates_of, reason, rendered};
 use crate::kubeadm_objects::{self, DryRun};
-use crate::{kubeadm, minimal, sample_configs};
+use crate::{minimal, sample_configs};
 
 /// Threads that compare. In each, kubeadm runs for a quarter of a second or more per case.
 const AT_ONCE: u32 = 4;
@@ -32,7 +32,7 @@ fn cases() -> u32 {
 fn whatever_a_spec_says_kubeadm_writes_the_same() {
     let program = testbed::build::program(testbed::Component::Kubernetes, "kubeadm");
     let program = program.expect("the real kubeadm");
-    let hostname = kubeadm::hostname().expect("the hostname");
+    let hostname = sample_configs::hostname();
     let some = || {
         let config = ProptestConfig {
             // Each step of shrinking takes as long as a case.

@@ -24,6 +24,8 @@ mod operator_objects;
 mod operator_scan;
 #[path = "../../fuzz/support/render.rs"]
 mod render;
+#[path = "../support/sample_configs.rs"]
+mod sample_configs;
 #[path = "../support/seed_stage.rs"]
 mod seed_stage;
 #[path = "../support/user_data.rs"]

@@ -182,10 +182,3 @@ fn read_files(folder: &Path, certificates_dir: &str) -> Result<BTreeMap<String, 
     }
     Ok(files)
 }
-
-/// The name that kubeadm finds for this machine; a node of another name gets
-/// `--hostname-override`.
-pub fn hostname() -> Result<String> {
-    let name = fs::read_to_string("/proc/sys/kernel/hostname").context("read the hostname")?;
-    Ok(name.trim().to_lowercase())
-}

@@ -1,4 +1,5 @@
 //! Control planes to compare with the real kubeadm, each with other settings.
+#![allow(dead_code, reason = "each test takes its part")]
 
 // Targets include this file with `#[path]`, so Rust would look for its modules in the wrong folder.
 #[path = "sample_configs/usual.rs"]
@@ -10,7 +11,6 @@ use seedbed::domain::{ControlPlane, Etcd, InitialCluster, InitialClusterState, M
 use seedbed::resolve::control_plane::{Inputs, resolve};
 use serde_json::{Value, json};
 
-use crate::kubeadm::hostname;
 use crate::minimal;
 
 /// A resolved control plane, and the name of its settings.
@@ -31,6 +31,12 @@ pub fn founding(control_plane: &ControlPlane) -> InitialCluster {
     }
 }
 
+/// The name that kubeadm finds for this machine; a node of another name gets `--hostname-override`.
+pub fn hostname() -> String {
+    let name = std::fs::read_to_string("/proc/sys/kernel/hostname").expect("the hostname");
+    name.trim().to_lowercase()
+}
+
 /// Every sample, in profile Kubeadm.
 pub fn kubeadm_samples() -> Vec<Sample> {
     kubeadm_samples_of(minimal::VERSION)
@@ -38,7 +44,7 @@ pub fn kubeadm_samples() -> Vec<Sample> {
 
 /// The same for another release of Kubernetes.
 pub fn kubeadm_samples_of(version: &str) -> Vec<Sample> {
-    let hostname = hostname().expect("the hostname");
+    let hostname = hostname();
     let samples = [
         ("defaults", one_machine(json!({}))),
         (
@@ -97,7 +103,7 @@ pub fn kubeadm_samples_of(version: &str) -> Vec<Sample> {
 /// A control plane of one machine with these patches.
 pub fn patched(patches: &Value) -> ControlPlane {
     let object = one_machine(json!({"patches": patches}));
-    resolved(object, &hostname().expect("the hostname"), minimal::VERSION)
+    resolved(object, &hostname(), minimal::VERSION)
 }
 
 /// Resolves an object in profile Kubeadm. kubeadm finds the hostname and the folders of CA certificates by itself. Our machines

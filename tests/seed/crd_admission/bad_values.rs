@@ -30,6 +30,18 @@ const FREE: [(&str, &str); 4] = [
     ),
 ];
 
+/// Integers at which conversions and arithmetic go wrong. The first four fit into 32 bits.
+const EXTREMES: [i64; 8] = [
+    0,
+    -1,
+    i32::MIN as i64,
+    i32::MAX as i64,
+    i32::MIN as i64 - 1,
+    i32::MAX as i64 + 1,
+    i64::MIN,
+    i64::MAX,
+];
+
 /// Requests at the same time.
 const AT_ONCE: usize = 16;
 
@@ -38,6 +50,8 @@ struct Bad {
     kind: &'static str,
     /// Path in the schema, such as `spec.machines[].name`.
     field: String,
+    /// Whether the schema wants an integer there.
+    is_integer: bool,
     value: Value,
     object: Value,
 }
@@ -74,6 +88,7 @@ impl Walk {
             self.found.push(Bad {
                 kind: self.kind,
                 field: field.to_owned(),
+                is_integer: schema["type"] == "integer",
                 value,
                 object,
             });
@@ -111,7 +126,7 @@ impl Walk {
     }
 }
 
-/// Values of other types, values just out of bounds, and nonsense.
+/// Values of other types, values out of bounds, and nonsense.
 fn bad_values(schema: &Value, good: &Value) -> Vec<Value> {
     let bound = |name: &str| schema[name].as_f64().map(|bound| bound as i64);
     let above = |name: &str| bound(name).and_then(|bound| usize::try_from(bound + 1).ok());
@@ -128,6 +143,13 @@ fn bad_values(schema: &Value, good: &Value) -> Vec<Value> {
     bad.extend(below("minLength").map(|_| json!("")));
     bad.extend(bound("maximum").map(|most| json!(most + 1)));
     bad.extend(bound("minimum").map(|least| json!(least - 1)));
+    if schema["type"] == "integer" {
+        // An integer without bounds gets all extremes.
+        let valid = bound("minimum").zip(bound("maximum"));
+        let is_bad =
+            |number: &i64| valid.is_none_or(|(least, most)| !(least..=most).contains(number));
+        bad.extend(EXTREMES.into_iter().filter(is_bad).map(Value::from));
+    }
     bad.extend(above("maxItems").map(|count| json!(vec![good[0].clone(); count])));
     bad.extend(below("minItems").map(|_| json!([])));
     if let Some(count) = above("maxProperties") {
@@ -150,7 +172,7 @@ fn free_form(good: &Value) -> Vec<Value> {
     bad
 }
 
-/// All variants of a value in which it, or one value inside it, has another type.
+/// All variants of a value in which it, or one value inside it, has another type or is too large for its own.
 fn spoiled(good: &Value) -> Vec<Value> {
     let mut all = vec![match good {
         Value::String(_) => json!(7),
@@ -170,6 +192,8 @@ fn spoiled(good: &Value) -> Vec<Value> {
         Value::Array(items) => {
             all.extend(items.iter().flat_map(spoiled).map(|value| json!([value])));
         }
+        // The numbers of the examples are in fields of 32 bits.
+        Value::Number(_) => all.extend(EXTREMES[4..].iter().copied().map(Value::from)),
         _ => {}
     }
     all
@@ -249,6 +273,26 @@ async fn create(client: &Client, kind: &str, object: &Value) -> Result<bool> {
         Err(kube::Error::Api(status)) if matches!(status.code, 400 | 422) => Ok(false),
         Err(error) => Err(error).with_context(|| format!("create a {kind}")),
     }
+}
+
+/// `seedbed render` has no API server that checks bounds first.
+#[test]
+fn resolve_names_every_integer_out_of_bounds() {
+    let mut named = 0;
+    for bad in all().iter().filter(|bad| bad.is_integer) {
+        // Larger numbers do not get as far as `resolve`, except in fields of 64 bits.
+        let number = bad.value.as_i64();
+        if number.is_some_and(|number| i32::try_from(number).is_ok()) {
+            let problems = verdict::problems(bad.kind, &bad.object);
+            let case = format!("{} {}: {}", bad.kind, bad.field, bad.value);
+            assert!(
+                verdict::names(&problems, &bad.field),
+                "{case}: {problems:?}"
+            );
+            named += 1;
+        }
+    }
+    assert!(named > 50, "only {named}");
 }
 
 /// Objects may be older than a rule of the schema.

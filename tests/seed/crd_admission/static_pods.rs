@@ -1,14 +1,18 @@
 //! The static pods that Seedbed renders are valid. The kubelet validates them like the API server, which stores a copy of each
 //! ("mirror pod"), so this asks the API server.
 
-use anyhow::{Context, Error, Result, ensure};
+use std::collections::BTreeMap;
+use std::fs;
+use std::process::Command;
+
+use anyhow::{Context, Result, anyhow, ensure};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, PostParams};
 use kube::{Client, ResourceExt};
 use seedbed::crd::ControlPlane;
 use serde_json::{Value, json};
 
-use crate::{minimal, render};
+use crate::{minimal, render, sample_configs};
 
 /// Additions to the spec of a control plane with one machine, including volumes where Seedbed mounts its own.
 fn specs() -> Vec<Value> {
@@ -35,6 +39,7 @@ fn specs() -> Vec<Value> {
     vec![
         json!({}),
         json!({"profile": "Hardened"}),
+        json!({"agent": {"enabled": true, "image": "registry.example.net/seedbed:0.1.0"}}),
         json!({"profile": "Kubeadm", "version": "v1.34.4"}),
         json!({"apiServer": {"extraVolumes": volume("policy", "/etc/kubernetes/pki", "/etc/kubernetes/pki")}}),
         json!({"apiServer": {"extraVolumes": volume("company-ca", "/srv/cas", "/etc/ssl/certs")}}),
@@ -60,26 +65,67 @@ fn specs() -> Vec<Value> {
     ]
 }
 
-/// Sends the static pods of each spec to the API server, without storing them.
+/// The static pods of [`specs`] and of all samples that are compared with kubeadm. Most are the same in many of them, so each
+/// text is there once, with the first place that has it.
+fn manifests() -> Result<BTreeMap<String, String>> {
+    let mut rendered = Vec::new();
+    for spec in specs() {
+        let object: ControlPlane = minimal::control_plane(json!({"spec": spec}));
+        rendered.push((spec.to_string(), render::contents(&object)));
+    }
+    for sample in sample_configs::kubeadm_samples() {
+        rendered.push((sample.name, render::contents_of(&sample.control_plane)));
+    }
+    let mut found = BTreeMap::new();
+    for (name, machines) in rendered {
+        let machines = machines.map_err(|error| anyhow!("{name}: {error}"))?;
+        let files = machines.iter().flat_map(|machine| &machine.machine.files);
+        let mut count = 0;
+        for file in files.filter(|file| file.path.starts_with("/etc/kubernetes/manifests/")) {
+            let text = std::str::from_utf8(&file.content)?.to_owned();
+            let place = || format!("{} with {name}", file.path);
+            found.entry(text).or_insert_with(place);
+            count += 1;
+        }
+        ensure!(count >= 3, "{count} static pods with {name}");
+    }
+    Ok(found)
+}
+
+/// The static pods of a worker and of a machine of an EtcdCluster, each with its place.
+fn of_other_kinds() -> Result<Vec<(String, String)>> {
+    let folder = tempfile::tempdir()?;
+    let output = folder.path().join("out");
+    let rendered = Command::new(env!("CARGO_BIN_EXE_seedbed"))
+        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .args([
+            "render",
+            "-f",
+            "tests/support/manifests/all-kinds.yaml",
+            "-o",
+        ])
+        .arg(&output)
+        .output()?;
+    ensure!(rendered.status.success(), "{rendered:?}");
+    let places = [
+        "etcdcluster-state/etcd-1/etc/kubernetes/manifests/etcd.yaml",
+        "etcdcluster-state/etcd-1/etc/kubernetes/manifests/seedbed-agent.yaml",
+        "nodepool-workers/w-1/etc/kubernetes/manifests/seedbed-agent.yaml",
+    ];
+    let read = |place: &str| Ok((fs::read_to_string(output.join(place))?, place.to_owned()));
+    places.into_iter().map(read).collect()
+}
+
+/// Sends every static pod to the API server, without storing it.
 pub async fn are_valid(client: &Client) -> Result<()> {
     let api: Api<Pod> = Api::namespaced(client.clone(), "kube-system");
     let dry = PostParams {
         dry_run: true,
         ..PostParams::default()
     };
-    for spec in specs() {
-        let object: ControlPlane = minimal::control_plane(json!({"spec": spec}));
-        let machines = render::contents(&object).map_err(Error::msg)?;
-        let files = machines.iter().flat_map(|machine| &machine.machine.files);
-        let manifests = files.filter(|file| file.path.starts_with("/etc/kubernetes/manifests/"));
-        let mut count = 0;
-        for file in manifests {
-            let pod = mirrored(std::str::from_utf8(&file.content)?)?;
-            let created = api.create(&dry, &pod).await;
-            created.with_context(|| format!("{} with {spec}", file.path))?;
-            count += 1;
-        }
-        ensure!(count >= 3, "{count} static pods with {spec}");
+    for (manifest, place) in manifests()?.into_iter().chain(of_other_kinds()?) {
+        let pod = mirrored(&manifest)?;
+        api.create(&dry, &pod).await.context(place)?;
     }
     Ok(())
 }
