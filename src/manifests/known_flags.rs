@@ -298,8 +298,9 @@ fn unknown_apis(minor: u32, value: &str) -> Vec<Fault> {
         let unknown = versions::flag_type("api", minor, api).err()?;
         let what = format!("an API of {}", release(ArgOwner::ApiServer, minor));
         let fault = refusal(".value", api, &what, ArgOwner::ApiServer, unknown);
-        // Only API servers that have the API can delete its objects.
-        Some(match unknown.dropped_after {
+        // Only API servers that have the API can delete its objects. An API with advice has none of its own.
+        let dropped_after = unknown.dropped_after.filter(|_| unknown.advice.is_none());
+        Some(match dropped_after {
             Some(_) => fault.with_fix(&format!("delete its objects first, then {}", fix(unknown))),
             None => fault,
         })
@@ -346,7 +347,7 @@ fn version(owner: ArgOwner, minor: u32) -> String {
 
 fn refusal(part: &str, name: &str, what: &str, owner: ArgOwner, unknown: UnknownFlag) -> Fault {
     let history = match (unknown.dropped_after, unknown.since) {
-        (Some(last), _) => format!(" ({} was the last that had it)", version(owner, last)),
+        (Some(last), _) => format!(" ({} has dropped it)", version(owner, last + 1)),
         (None, Some(first)) => format!(" ({} is the first that has it)", version(owner, first)),
         (None, None) => String::new(),
     };
@@ -358,8 +359,9 @@ fn refusal(part: &str, name: &str, what: &str, owner: ArgOwner, unknown: Unknown
 }
 
 fn fix(unknown: UnknownFlag) -> String {
-    match unknown.instead {
-        Some(name) => format!("write {name} instead, or remove it"),
-        None => "remove it".to_owned(),
+    match (unknown.advice, unknown.instead) {
+        (Some(advice), _) => advice.to_owned(),
+        (None, Some(name)) => format!("write {name} instead, or remove it"),
+        (None, None) => "remove it".to_owned(),
     }
 }

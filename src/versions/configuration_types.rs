@@ -6,14 +6,62 @@ use serde_json::Value;
 
 use crate::domain::{is_go_duration, show, untrusted};
 
-/// Types by kind of file and name of the field: `string`, `bool`, `int`, `float` or `duration`; a list with the type of its
-/// elements; or a mapping with its fields, where `*` stands for any. Generated from Kubernetes' own types by
+/// Types by kind of file and name of the field: `string`, `bool`, `int32`, `int64`, `float` or `duration`; a list with the
+/// type of its elements; or a mapping with its fields, where `*` stands for any. Generated from Kubernetes' own types by
 /// `UPDATE=1 cargo test --test oracles configuration_types`.
 const TABLE: &str = include_str!("configuration_types.json");
 
 static TYPES: LazyLock<Value> = LazyLock::new(|| serde_json::from_str(TABLE).unwrap_or_default());
 
-/// A value of the wrong type.
+const INT32_MAX: i64 = i32::MAX as i64;
+
+/// Fields of which the programs take fewer values than their types have, with the least and the greatest one
+/// (`ValidateKubeletConfiguration`, kube-proxy's `Validate`). Where 0 stands for the default, it is included.
+const RANGES: [(&[&str], i64, i64); 9] = [
+    (&["healthzPort", "port", "readOnlyPort"], 0, 65_535),
+    (
+        &["imageGCHighThresholdPercent", "imageGCLowThresholdPercent"],
+        0,
+        100,
+    ),
+    (&["oomScoreAdj"], -1_000, 1_000),
+    (
+        &[
+            "iptables.masqueradeBit",
+            "iptablesDropBit",
+            "iptablesMasqueradeBit",
+        ],
+        0,
+        31,
+    ),
+    (&["nodeStatusMaxImages"], -1, INT32_MAX),
+    (
+        &[
+            "conntrack.maxPerCore",
+            "conntrack.min",
+            "eventBurst",
+            "eventRecordQPS",
+            "kubeAPIBurst",
+            "kubeAPIQPS",
+            "maxPods",
+            "nodeLeaseDurationSeconds",
+            "podsPerCore",
+            "registryBurst",
+            "registryPullQPS",
+        ],
+        0,
+        INT32_MAX,
+    ),
+    (&["maxOpenFiles"], 0, i64::MAX),
+    (
+        &["containerLogMaxWorkers", "maxParallelImagePulls"],
+        1,
+        INT32_MAX,
+    ),
+    (&["containerLogMaxFiles"], 2, INT32_MAX),
+];
+
+/// A value of the wrong type, or a number out of range.
 pub(crate) struct Misfit {
     /// Path of the field in its file, such as `authentication.anonymous.enabled`.
     pub field: String,
@@ -21,7 +69,7 @@ pub(crate) struct Misfit {
     pub message: String,
 }
 
-/// Every value of the wrong type in a file of this kind. Fields that the table does not have may be of a later release.
+/// Every [`Misfit`] in a file of this kind. Fields that the table does not have may be of a later release.
 pub(crate) fn misfits<'a>(
     kind: &str,
     fields: impl IntoIterator<Item = (&'a String, &'a Value)>,
@@ -65,7 +113,25 @@ fn compare(field: String, expected: &Value, given: &Value, found: &mut Vec<Misfi
         };
         let message = format!("{given} is of another type than this field; write {wanted}");
         found.push(Misfit { field, message });
+    } else if let Some(message) = out_of_range(&field, expected, given) {
+        found.push(Misfit { field, message });
     }
+}
+
+/// The message for a whole number that its field does not take.
+fn out_of_range(field: &str, expected: &Value, given: &Value) -> Option<String> {
+    let of_type = match expected.as_str()? {
+        "int32" => (i64::from(i32::MIN), INT32_MAX),
+        "int64" => (i64::MIN, i64::MAX),
+        _ => return None,
+    };
+    let own = RANGES.iter().find(|(fields, ..)| fields.contains(&field));
+    let (least, most) = own.map_or(of_type, |(_, least, most)| (*least, *most));
+    // Through text: a cast would turn 1e30 into the greatest number that fits.
+    let written = format!("{:.0}", given.as_f64()?);
+    let number = given.as_i64().or_else(|| written.parse().ok());
+    let fits = number.is_some_and(|number| (least..=most).contains(&number));
+    (!fits).then(|| format!("{given} is out of range; give a value of {least} to {most}"))
 }
 
 /// What to write instead, if the value is not of this type.
@@ -133,6 +199,24 @@ mod tests {
     }
 
     #[test]
+    fn a_number_out_of_range_is_named_with_the_range() {
+        for (config, range) in [
+            (json!({"maxPods": 2_147_483_648_i64}), "to 2147483647"),
+            (json!({"maxPods": -1}), "0 to 2147483647"),
+            (json!({"podPidsLimit": 1e30}), "to 9223372036854775807"),
+            (json!({"podPidsLimit": u64::MAX}), "to 9223372036854775807"),
+            (json!({"healthzPort": 65_536}), "0 to 65535"),
+            (json!({"containerLogMaxFiles": 1}), "2 to 2147483647"),
+        ] {
+            let found = found("KubeletConfiguration", &config);
+            assert!(found.len() == 1 && found[0].ends_with(range), "{found:?}");
+        }
+        let proxy = json!({"conntrack": {"min": -1}});
+        let said = "conntrack.min: -1 is out of range; give a value of 0 to 2147483647";
+        assert_eq!(found("KubeProxyConfiguration", &proxy), [said]);
+    }
+
+    #[test]
     fn what_fits_or_is_not_known_is_taken() {
         let config = json!({
             "authentication": {"anonymous": {"enabled": true}, "x509": null, "later": 1},
@@ -140,6 +224,7 @@ mod tests {
             "evictionHard": {"memory.available": "5%"},
             "later": {"deep": [1]},
             "logging": {"verbosity": 3},
+            "maxOpenFiles": i64::MAX,
             "maxPods": 64.0,
             "memoryThrottlingFactor": 1,
             "podPidsLimit": -1,

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use super::dropped::advice;
+
 /// One flag per line: program, name, type of its value, first and last minor release. Generated from the programs themselves
 /// by `UPDATE=1 cargo test --test oracles known_flags`.
 const TABLE: &str = include_str!("flags.txt");
@@ -48,6 +50,8 @@ pub struct UnknownFlag {
     pub since: Option<u32>,
     /// Its name in this release, or a name with a similar spelling.
     pub instead: Option<&'static str>,
+    /// The whole fix, for a dropped name that was not just renamed.
+    pub advice: Option<&'static str>,
 }
 
 /// The type of a flag's value in the words of Go's pflag: `bool`, `int`, `duration`, `string`, … `None`: the table does not
@@ -70,10 +74,11 @@ pub fn flag_type(
     if let Some(flag) = same.clone().find(knows) {
         return Ok(Some(flag.kind));
     }
-    let (mut dropped_after, mut since) = (None, None);
+    let (mut dropped_after, mut since, mut locked) = (None, None, None);
     for flag in same {
         if flag.last < minor {
             dropped_after = Some(flag.last);
+            locked = flag.kind.parse::<bool>().ok();
         } else {
             since = since.or(Some(flag.first));
         }
@@ -83,6 +88,7 @@ pub fn flag_type(
         since,
         instead: successor(name)
             .or_else(|| similar(flags.iter().filter(knows), name, dropped_after)),
+        advice: dropped_after.and_then(|_| advice(program, name, locked)),
     })
 }
 

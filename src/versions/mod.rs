@@ -6,9 +6,11 @@
 //!
 //! To add a minor release, write a file like `v1_37.rs`, and enter it in `MINORS` and `newest` of `releases.rs` and in
 //! `crd::rules::KUBERNETES_MINORS`. A patch release that changes something gets an entry in its minor's `patches`.
+//! `dropped.rs` says what to do about each flag that the release no longer has.
 //! `tests/oracles/kubeadm_versions.rs` compares each release with its own kubeadm.
 
 mod configuration_types;
+mod dropped;
 mod etcd;
 mod flags;
 mod images;

@@ -96,6 +96,31 @@ fn the_resources_of_every_api_that_a_release_drops_are_known() {
 }
 
 #[test]
+fn everything_that_a_release_drops_has_a_successor_or_advice() {
+    let (mut gone, mut without) = (BTreeSet::new(), Vec::new());
+    for row in include_str!("flags.txt").lines() {
+        let words: Vec<&str> = row.split(' ').collect();
+        let (program, name) = (words[0], words[1]);
+        let next = words[4].parse::<u32>().unwrap() + 1;
+        // Nobody writes a dependency between gates.
+        if program != "gate-needs"
+            && let Err(unknown) = flag_type(program, next, name)
+        {
+            gone.insert((program, name));
+            if unknown.instead.is_none() && unknown.advice.is_none() {
+                without.push(row);
+            }
+        }
+    }
+    assert!(without.is_empty(), "add to dropped.rs: {without:#?}");
+    for (program, names, _) in dropped::ADVICE {
+        for name in names {
+            assert!(gone.contains(&(program, *name)), "{name} was not dropped");
+        }
+    }
+}
+
+#[test]
 fn only_patched_releases_of_etcd_keep_users_apart() {
     for version in ["3.6.14", "3.6.16", "3.7.1", "3.7.4", "3.8.0", "3.10.0"] {
         assert!(etcd_keeps_users_apart(version), "{version}");

@@ -89,7 +89,8 @@ impl<'a> Types<'a> {
         let kind = match self.names.get(name).copied().unwrap_or(name) {
             "string" => "string",
             "bool" => "bool",
-            "int32" | "int64" => "int",
+            "int32" => "int32",
+            "int64" => "int64",
             "float64" => "float",
             "metav1.Duration" => "duration",
             _ => return None,

@@ -26,7 +26,7 @@ fn an_argument_that_ends_a_program_is_named_with_what_to_write() {
             37,
             "enable-admission-plugins",
             "PodGroupWorkloadExists",
-            "(v1.36 was the last that had it); remove it",
+            "(v1.37 has dropped it); remove it",
         ),
         (
             ArgOwner::ApiServer,
@@ -40,8 +40,22 @@ fn an_argument_that_ends_a_program_is_named_with_what_to_write() {
             36,
             "runtime-config",
             "api/all=true,scheduling.k8s.io/v1alpha1=true",
-            "\"scheduling.k8s.io/v1alpha1\" is not an API of kube-apiserver v1.36 (v1.35 was the last \
-             that had it); delete its objects first, then write scheduling.k8s.io/v1alpha2 instead",
+            "\"scheduling.k8s.io/v1alpha1\" is not an API of kube-apiserver v1.36 (v1.36 has \
+             dropped it); delete its objects first, then write scheduling.k8s.io/v1alpha2 instead",
+        ),
+        (
+            ArgOwner::ApiServer,
+            36,
+            "runtime-config",
+            "autoscaling/v2beta2=true",
+            "dropped it); remove it: autoscaling/v2 is on by default",
+        ),
+        (
+            ArgOwner::Kubelet,
+            37,
+            "feature-gates",
+            "SidecarContainers=true",
+            "dropped it); remove it: the feature is always on",
         ),
         (
             ArgOwner::ApiServer,
@@ -55,7 +69,7 @@ fn an_argument_that_ends_a_program_is_named_with_what_to_write() {
             37,
             "controllers",
             "*,-route",
-            "\"route\" is not a controller of kube-controller-manager v1.37 (v1.36 was",
+            "\"route\" is not a controller of kube-controller-manager v1.37 (v1.37 has dropped it)",
         ),
         (
             ArgOwner::ControllerManager,
@@ -76,7 +90,7 @@ fn an_argument_that_ends_a_program_is_named_with_what_to_write() {
             35,
             "pod-infra-container-image",
             "a",
-            ".name: \"pod-infra-container-image\" is not a flag of kubelet v1.35 (v1.34 was the last",
+            ".name: \"pod-infra-container-image\" is not a flag of kubelet v1.35 (v1.35 has dropped",
         ),
         (
             ArgOwner::Kubelet,

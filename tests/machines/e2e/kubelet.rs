@@ -55,7 +55,7 @@ fn reverted(stage: &MachineStage) -> Result<()> {
     let (cluster, machines) = begin(stage, "kubelet-reverted")?;
     let before = containers(&cluster)?;
     let started = started(&machines)?;
-    set_max_pods(&cluster, -1)?;
+    break_kubelets(&cluster)?;
     let (touched, why) = wait_failed(&cluster, LIMIT)?;
     // Nobody waits two minutes for an answer.
     let named = ["kubelet has ended", "/var/lib/kubelet/config.yaml"];
@@ -64,7 +64,7 @@ fn reverted(stage: &MachineStage) -> Result<()> {
     check_restarted(&machines, &started, &touched)?;
     check_nothing_is_left(&machines)?;
 
-    set_max_pods(&cluster, 99)?;
+    mend_kubelets(&cluster)?;
     wait_idle(&cluster, LIMIT)?;
     cluster.wait_ready()?;
     let now = containers(&cluster)?;
@@ -105,6 +105,22 @@ fn drained(stage: &MachineStage) -> Result<()> {
     })?;
     tell(&cluster.name, "all machines were drained, and take pods");
     check_nothing_is_left(&machines)
+}
+
+/// Sets a cgroup that does not exist. Only a kubelet on its machine can tell that this is wrong, and it ends at once.
+pub(super) fn break_kubelets(cluster: &Cluster<'_>) -> Result<()> {
+    let path = "/spec/kubelet/config/cgroupRoot";
+    edit(
+        cluster,
+        &json!({"op": "add", "path": path, "value": "/missing"}),
+    )
+}
+
+/// Replaces the setting of [`break_kubelets`] with one that works.
+pub(super) fn mend_kubelets(cluster: &Cluster<'_>) -> Result<()> {
+    let path = "/spec/kubelet/config/cgroupRoot";
+    edit(cluster, &json!({"op": "remove", "path": path}))?;
+    set_max_pods(cluster, 99)
 }
 
 pub(super) fn set_max_pods(cluster: &Cluster<'_>, count: i64) -> Result<()> {

@@ -49,7 +49,7 @@ fn set(stage: &MachineStage) -> Result<()> {
     // This pod would be gone if its Node were drained.
     pods::run_protected(&cluster, WORKERS[0].0)?;
     let container = container(&cluster)?;
-    set_max_pods(stage, 99)?;
+    configure(stage, &json!({"maxPods": 99}))?;
     for worker in &workers {
         wait_max_pods(&cluster, worker, "99")?;
     }
@@ -57,7 +57,8 @@ fn set(stage: &MachineStage) -> Result<()> {
     tell(&cluster.name, "both kubelets restarted");
 
     let before = started(&workers)?;
-    set_max_pods(stage, -1)?;
+    // Only a kubelet on its machine can tell that this cgroup does not exist.
+    configure(stage, &json!({"cgroupRoot": "/missing"}))?;
     let pool = block_until("the rollout to fail", LIMIT, || {
         let pool = stage.get("nodepool", POOL)?;
         let rollout = &pool["status"]["rollout"];
@@ -72,7 +73,7 @@ fn set(stage: &MachineStage) -> Result<()> {
     tell(&cluster.name, why);
     check_restarted(&workers, &before, touched)?;
 
-    set_max_pods(stage, 99)?;
+    configure(stage, &json!({"cgroupRoot": null}))?;
     wait_up_to_date(stage)?;
     check_nothing_is_left(&workers)?;
     let now = self::container(&cluster)?;
@@ -215,8 +216,9 @@ fn begin<'a>(
     Ok((cluster, workers))
 }
 
-fn set_max_pods(stage: &MachineStage, count: i64) -> Result<()> {
-    change(stage, &json!({"kubelet": {"config": {"maxPods": count}}}))
+/// Merges this into the configuration of the pool's kubelets.
+fn configure(stage: &MachineStage, config: &Value) -> Result<()> {
+    change(stage, &json!({"kubelet": {"config": config}}))
 }
 
 /// Merges this into the pool's spec.

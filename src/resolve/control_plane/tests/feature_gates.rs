@@ -38,7 +38,7 @@ fn a_gate_that_the_release_has_not_or_cannot_change_is_refused_with_the_fix() {
             "v1.36.8",
             "ControlPlaneKubeletLocalMode",
             true,
-            "is not a feature gate of kubeadm v1.36 (v1.35 was the last that had it); remove it",
+            "is not a feature gate of kubeadm v1.36 (v1.36 has dropped it); remove it",
         ),
         (
             "v1.37.1",

@@ -41,7 +41,8 @@ fn what_a_release_on_the_way_does_not_take_is_refused_before_the_first() {
         (
             "/spec/controllerManager",
             args,
-            "(v1.36 was the last that had it); remove it",
+            "(v1.37 has dropped it); remove it: it has had no effect since v1.31, and is now a flag of \
+             cloud controller managers only",
         ),
     ] {
         let found = problems(&[running("v1.34.4"), (pointer, value)]);

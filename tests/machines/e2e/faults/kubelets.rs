@@ -10,7 +10,7 @@ use testbed::stage::condition_of;
 use testbed::wait::block_until;
 
 use crate::e2e::faults::trial::{LIMIT, Trial};
-use crate::e2e::kubelet::{check_restarted, set_max_pods, started};
+use crate::e2e::kubelet::{break_kubelets, check_restarted, mend_kubelets, set_max_pods, started};
 use crate::e2e::membership::leader;
 use crate::e2e::reprovision::wait_failed;
 
@@ -20,11 +20,11 @@ const NETWORK: &str = "/etc/cni/net.d/10-pods.conflist";
 /// F7.
 pub fn setting_is_wrong(trial: &mut Trial<'_>) -> Result<String> {
     let before = started(&trial.machines)?;
-    set_max_pods(&trial.cluster, -1)?;
+    break_kubelets(&trial.cluster)?;
     let (machine, why) = wait_failed(&trial.cluster, LIMIT)?;
     ensure!(why.contains("/var/lib/kubelet/config.yaml"), "{why}");
     check_restarted(&trial.machines, &before, &machine)?;
-    set_max_pods(&trial.cluster, 99)?;
+    mend_kubelets(&trial.cluster)?;
     Ok(format!("{machine}: {why}"))
 }
 
