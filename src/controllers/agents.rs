@@ -121,7 +121,7 @@ impl AgentTrust {
         // Gives the same message each time, however the network fails.
         if !workload::listens(at).await {
             return Err(format!(
-                "nothing listens at {at}; a machine gets its agent when it boots from its Secret"
+                "nothing listens at {at}: its agent is restarting, or the machine has not booted from a Secret with one"
             ));
         }
         let fence = context.leadership.fence();

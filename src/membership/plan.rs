@@ -136,6 +136,15 @@ fn state(facts: &Facts, outlook: Outlook) -> String {
             text += &format!("; {}: {why}", member.name);
         }
     }
+    // Otherwise nothing would say why a cluster with all its voters is still changing.
+    let step = facts
+        .pending
+        .as_ref()
+        .map(|_| "the last step is still on record");
+    let why = facts.unsettled.as_deref().or(step);
+    if let Some(why) = why.filter(|_| outlook == Outlook::Changing) {
+        text += &format!("; {why}");
+    }
     if outlook == Outlook::QuorumLost {
         text += "; nothing is changed until a majority is back";
     } else if voters < size

@@ -371,10 +371,11 @@ pub(super) fn step(
             }))
         }
         _ => {
-            let text = waits.unwrap_or_else(|| match facts.kind {
-                Kind::ControlPlane => "machines pull the images that they lack".to_owned(),
-                // Its machines have no API server that could start pods to pull images.
-                Kind::EtcdCluster => format!("{name} is next"),
+            // The machines of an EtcdCluster have no API server that could start pods to pull images.
+            let pulls = (facts.kind, kind) == (Kind::ControlPlane, RolloutStep::Restart);
+            let text = waits.unwrap_or_else(|| match pulls {
+                true => "machines pull the images that they lack".to_owned(),
+                false => format!("{name} is next"),
             });
             (RolloutStep::Pull, text, None)
         }
