@@ -5,7 +5,7 @@
 //! |---|---|---|
 //! | [`cli`] | what `seedbed` can do, one file per command | |
 //! | [`operator`] | the running operator put together, from the start-up check to a graceful stop | |
-//! | [`agent`] | what a machine tells its operator, and takes from nobody else | |
+//! | [`agent`] | `seedbed agent`: reports a machine's files, replaces them, restarts what reads them, and goes back if that fails | |
 //! | [`controllers`] | one controller per kind in five stages, and what drives them | `plan` |
 //! | [`resolve`] | a spec with every default applied, or everything that is wrong with it | yes |
 //! | [`conditions`] | condition types, reasons and events; `Ready` follows from the other conditions | yes |
@@ -13,7 +13,7 @@
 //! | [`membership`] | whether and how etcd is founded, who is healthy, which step is next, what holds it | yes |
 //! | [`rollout`] | which machine is changed next, and who has to agree | yes |
 //! | [`tokens`] | bootstrap tokens of node pools, and which certificate requests are approved and signed | but `issue` |
-//! | [`pki`] | which certificates must exist, what is stored, what to issue; only `issue` makes keys | but `issue` |
+//! | [`pki`] | which certificates must exist, what is stored, what to issue; only `issue` makes keys | but `issue`, `key` |
 //! | [`machine_config`] | all that a machine gets, as user data that it boots from, and its size budget | yes |
 //! | [`manifests`] | the files of a machine, control plane or worker, as kubeadm writes them | yes |
 //! | [`machine`] | the desired state of a machine, its revision, what a changed file restarts | yes |
