@@ -285,7 +285,9 @@ fn without_age(table: &str) -> String {
     let end = header.len() - rest.len();
     let line = |line: &str| {
         let before = line.get(..start).unwrap_or(line);
-        let after = line.get(end..).unwrap_or_default();
+        // As the last column, an age such as `104s` is wider than its header.
+        let after = line.get(end..).filter(|_| !rest.is_empty());
+        let after = after.unwrap_or_default();
         let age = if line == header { "AGE" } else { "-" };
         format!("{before}{age:<6}{after}").trim_end().to_owned() + "\n"
     };

@@ -202,7 +202,11 @@ fn body(value: &impl Serialize) -> Result<Full<Bytes>> {
 }
 
 fn refusal(code: u16, message: &str) -> Response<Full<Bytes>> {
-    let status = Status::failure(message, "").with_code(code);
+    let reason = match code {
+        404 => "NotFound",
+        _ => "BadRequest",
+    };
+    let status = Status::failure(message, reason).with_code(code);
     let mut response = Response::new(body(&status).unwrap_or_default());
     *response.status_mut() = StatusCode::from_u16(code).unwrap_or_default();
     response
