@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs `go build`, `go list` or `go run` with the testbed's settings. Go compiles a package again for any other flag, so everything
-# that builds the testbed's programs has to use this script.
+# Runs `go build`, `go list` or `go run` with the testbed's settings. Go compiles a package again for any other flag, so
+# everything that builds the testbed's programs has to use this script.
 # Usage: tests/testbed/go/go.sh COMMAND ARGUMENT...
 set -euo pipefail
 
