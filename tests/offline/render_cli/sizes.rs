@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::{changed, manifest, rendered};
-use crate::{minimal, user_data};
+use crate::user_data;
 
 /// Limit of EC2 in bytes, the lowest of all platforms.
 const EC2: usize = 16_384;
@@ -96,9 +96,19 @@ fn workers_and_machines_of_etcd_are_small() {
 
 #[test]
 fn a_budget_changes_how_user_data_is_stored_and_nothing_in_it() {
+    for minor in seedbed::versions::supported_minors() {
+        let version = format!("v1.{minor}.1");
+        is_only_compressed(&version, ("Kubeadm", false), EC2);
+        is_only_compressed(&version, ("Standard", true), SMALL);
+        is_only_compressed(&version, ("Hardened", true), EC2);
+    }
+}
+
+fn is_only_compressed(version: &str, machines: (&str, bool), budget: usize) {
     let folder = tempfile::tempdir().expect("folder");
-    let with = |config| user_data_of(folder.path(), minimal::VERSION, ("Standard", true), config);
-    let (unlimited, small) = (with("{}"), with("{sizeBudgetBytes: 14336}"));
+    let with = |config: &str| user_data_of(folder.path(), version, machines, config);
+    let unlimited = with("{}");
+    let small = with(&format!("{{sizeBudgetBytes: {budget}}}"));
     for (stored, compressed) in unlimited.iter().zip(&small) {
         let document = user_data::document(stored);
         // Stored as readable text as long as every platform but EC2 takes it.
