@@ -25,7 +25,4 @@ soak: ## run the tests that take too long for every run: some hours
 	SEEDBED_SOAK=1 tests/run.sh search kubeadm hostile etcd e2e release
 
 bench: ## run the benchmarks of docs/benchmarks.md; ARGS=latency runs only that one
-	@tests/testbed/prerequisites.sh
-	build/release.sh
-	build/optimized.sh --example testbed
-	$${CARGO_TARGET_DIR:-target}/release/examples/testbed bench $(ARGS)
+	@tests/bench.sh $(ARGS)

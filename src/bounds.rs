@@ -166,7 +166,7 @@ bounds! {
         "it counts as silent";
     HandshakeMilliseconds = 3_000 Milliseconds, "a connection that shows when a machine's certificate expires",
         "its expiry is not known";
-    ShownCertificateBytes = 16_384 Bytes, "a certificate that a machine shows to whoever connects", "its expiry is not known";
+    ShownCertificateBytes = 16_384 Bytes, "a serving certificate of a machine", "its expiry is not known";
     ObjectName = 253 Bytes, "name of a Node, a CertificateSigningRequest or another object of a workload cluster",
         "the object is ignored";
     KubeletVersion = 64 Characters, "`status.nodeInfo.kubeletVersion` of a Node", "truncated";

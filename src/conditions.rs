@@ -137,7 +137,7 @@ reasons! {
     NoApiServer
     /// The healthy voters are no majority. The operator changes nothing.
     QuorumLost
-    /// etcd's database has reached its quota, so etcd takes no writes until a person has made space.
+    /// etcd's database has reached its quota, so etcd takes no writes until you free space.
     DatabaseFull
     /// etcd has found the data of a member corrupt, and takes no writes until that member is replaced and a person has disarmed
     /// the alarm.
@@ -174,10 +174,9 @@ reasons! {
     /// and says where the old files are. No other machine changes.
     RollbackFailed
     /// There is a manifest among a machine's static pods that is not from its machine config, such as a backup copy.
-    /// Nothing restarts before somebody has removed it. The message names it.
+    /// Nothing restarts until you remove it. The message names it.
     UnexpectedManifest
-    /// A machine's disk is almost full, and nothing restarts there. Once somebody has made room, the rollout goes on by
-    /// itself.
+    /// A machine's disk is almost full, and nothing restarts there. The rollout resumes once you free space.
     DiskPressure
     /// The kubelet of the next release would not start on a machine. The message says what to do.
     MachineUnfit

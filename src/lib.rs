@@ -21,7 +21,7 @@
 //! | [`domain`] | values that are parsed once and right from then on; the resolved control plane | yes |
 //! | [`crd`] | what a user may write and what status says: types, bounds, CEL rules | yes |
 //! | [`bounds`] | every bound on what comes from outside, in one table | yes |
-//! | [`workload`] | what belongs into a workload cluster as kubeadm makes it, and all calls to it: Nodes, tokens, certificate requests | in part |
+//! | [`workload`] | the objects that kubeadm creates in a workload cluster, and all calls to it: Nodes, tokens, certificate requests | in part |
 //! | [`etcd`] | what an etcd member says of itself; changes of membership, users and roles | |
 //! | [`kube_ext`] | the seed's fenced client, and calls to API servers that cope with whatever others have written: read, apply, delete, events, size limits | |
 //! | [`runtime`] | settings, start-up check, lease, clock, health, metrics, logs, stop | |

@@ -3,7 +3,7 @@
 use seedbed::controllers::etcd_cluster::BackupRecord;
 use seedbed::crd::{EtcdCluster, Ledger};
 use seedbed::membership::{FoundingFacts, FoundingStep, LedgerRecord, founding_step};
-use seedbed::tokens::Stored;
+use seedbed::tokens::PoolTokens;
 
 pub fn run(data: &[u8]) {
     if let Ok(record) = serde_json::from_slice::<BackupRecord>(data) {
@@ -26,9 +26,9 @@ pub fn run(data: &[u8]) {
         };
         assert_eq!(resolve(), resolve());
     }
-    if let Ok(stored) = Stored::read(data) {
+    if let Ok(stored) = PoolTokens::read(data) {
         let text = stored.write().expect("it can be written");
-        assert_eq!(Stored::read(&text).expect("and read"), stored);
+        assert_eq!(PoolTokens::read(&text).expect("and read"), stored);
         let shown = format!("{stored:?}");
         for token in stored.0.values().flat_map(|slot| slot.tokens()) {
             assert!(!shown.contains(&*token.reveal()), "shows a token");

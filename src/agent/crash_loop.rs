@@ -1,4 +1,4 @@
-//! Notices a kubelet that ends again and again, so that it gets its old files back long before a slow one would.
+//! Notices a kubelet in a crash loop, so that it gets its old files back long before a slow one would.
 
 use std::future::pending;
 use std::time::Duration;

@@ -12,7 +12,7 @@ use crate::machine::{PodProbe, RestartStep};
 
 /// Interval between probes. A pod that restarts is away for longer.
 const PAUSE: Duration = Duration::from_millis(500);
-/// Successful probes after which a pod counts as started. They are counted anew if the pod stops listening, as in a crash loop,
+/// Successful probes after which a pod counts as started. The count restarts if the pod stops listening, as in a crash loop,
 /// but not if a probe fails, because the machine may only be busy.
 const ANSWERS: u32 = 10;
 /// Probes without a listening pod after which its kubelet may be holding it back: one minute.
@@ -26,7 +26,7 @@ const GLANCE: Duration = Duration::from_secs(1);
 
 /// State of a pod as its probe sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Seen {
+enum PodState {
     /// Nothing listens on its port.
     Gone,
     /// It listens, but its probe fails: it is starting or ending.
@@ -47,7 +47,7 @@ pub(super) async fn wait<K: Future<Output = ()>>(
     match probe {
         Some(probe) => {
             let gate = Gate::new(probe);
-            watch(step, probe, || gate.look(), free).await
+            watch(step, probe, || gate.check(), free).await
         }
         None if matches!(step, RestartStep::Write(_)) || step.readies_kubelet() => Ok(()),
         None => {
@@ -60,24 +60,27 @@ pub(super) async fn wait<K: Future<Output = ()>>(
 
 /// Whether a pod answers now.
 pub(super) async fn answers(probe: &PodProbe) -> bool {
-    glance(probe).await == Some(Seen::Answers)
+    check_once(probe).await == Some(PodState::Answers)
 }
 
 /// Whether a pod does not listen, or says that it is not ready. One that takes its time may only be busy.
 pub(super) async fn is_down(probe: &PodProbe) -> bool {
-    matches!(glance(probe).await, Some(Seen::Gone | Seen::Listens))
+    matches!(
+        check_once(probe).await,
+        Some(PodState::Gone | PodState::Listens)
+    )
 }
 
 /// `None`: it has not answered yet.
-async fn glance(probe: &PodProbe) -> Option<Seen> {
+async fn check_once(probe: &PodProbe) -> Option<PodState> {
     let gate = Gate::new(probe);
-    timeout(GLANCE, gate.look()).await.ok()
+    timeout(GLANCE, gate.check()).await.ok()
 }
 
-async fn watch<F: Future<Output = Seen>, K: Future<Output = ()>>(
+async fn watch<F: Future<Output = PodState>, K: Future<Output = ()>>(
     step: &RestartStep,
     probe: &PodProbe,
-    look: impl Fn() -> F,
+    check: impl Fn() -> F,
     free: impl Fn() -> K,
 ) -> Result<(), String> {
     let (pod, is_stopped) = match step {
@@ -91,20 +94,20 @@ async fn watch<F: Future<Output = Seen>, K: Future<Output = ()>>(
         format!("{pod} has not {what} within {seconds} s")
     };
     let limit = NOTICE + probe.grace + PATIENCE;
-    let ended = timeout(limit, ends(&look, is_stopped)).await;
+    let ended = timeout(limit, ends(&check, is_stopped)).await;
     ended.map_err(|_| late("ended", limit))?;
     if is_stopped {
         return Ok(());
     }
-    let started = timeout(probe.start, starts(&look, free)).await;
+    let started = timeout(probe.start, starts(&check, free)).await;
     started.map_err(|_| late("answered", probe.start))
 }
 
 /// Waits until the old pod has ended. One that is to restart may never end, because its new manifest may mean the same to the
 /// kubelet.
-async fn ends<F: Future<Output = Seen>>(look: impl Fn() -> F, is_stopped: bool) {
+async fn ends<F: Future<Output = PodState>>(check: impl Fn() -> F, is_stopped: bool) {
     let gone = async {
-        while look().await != Seen::Gone {
+        while check().await != PodState::Gone {
             sleep(PAUSE).await;
         }
     };
@@ -115,22 +118,22 @@ async fn ends<F: Future<Output = Seen>>(look: impl Fn() -> F, is_stopped: bool) 
         return;
     }
     // A pod that is ending may still listen, but answers no more.
-    while look().await == Seen::Listens {
+    while check().await == PodState::Listens {
         sleep(PAUSE).await;
     }
 }
 
-async fn starts<F: Future<Output = Seen>, K: Future<Output = ()>>(
-    look: impl Fn() -> F,
+async fn starts<F: Future<Output = PodState>, K: Future<Output = ()>>(
+    check: impl Fn() -> F,
     free: impl Fn() -> K,
 ) {
     let (mut answers, mut gone) = (0, 0);
     while answers < ANSWERS {
         sleep(PAUSE).await;
-        (answers, gone) = match look().await {
-            Seen::Answers => (answers + 1, 0),
-            Seen::Listens => (answers, 0),
-            Seen::Gone => (0, gone + 1),
+        (answers, gone) = match check().await {
+            PodState::Answers => (answers + 1, 0),
+            PodState::Listens => (answers, 0),
+            PodState::Gone => (0, gone + 1),
         };
         if gone == HELD {
             free().await;
@@ -153,13 +156,13 @@ impl<'a> Gate<'a> {
         }
     }
 
-    async fn look(&self) -> Seen {
+    async fn check(&self) -> PodState {
         let connected = TcpStream::connect(self.probe.at.to_string());
         let connected = timeout(PATIENCE, connected).await;
         match matches!(connected, Ok(Ok(_))) {
-            false => Seen::Gone,
-            true if self.answers().await => Seen::Answers,
-            true => Seen::Listens,
+            false => PodState::Gone,
+            true if self.answers().await => PodState::Answers,
+            true => PodState::Listens,
         }
     }
 
@@ -213,9 +216,9 @@ mod tests {
 
     /// Seconds until a step succeeds for an API server with these states, each for the given seconds, that answers after them.
     /// `None`: the step fails.
-    async fn waited(step: &RestartStep, seen: &[(u64, Seen)]) -> Option<u64> {
+    async fn waited(step: &RestartStep, seen: &[(u64, PodState)]) -> Option<u64> {
         let began = Instant::now();
-        let look = || {
+        let check = || {
             let mut left = began.elapsed();
             let mut seen = seen.iter();
             let now = seen.find(|(seconds, _)| {
@@ -224,9 +227,9 @@ mod tests {
                 left = left.saturating_sub(lasts);
                 is_now
             });
-            ready(now.map_or(Seen::Answers, |(_, seen)| *seen))
+            ready(now.map_or(PodState::Answers, |(_, seen)| *seen))
         };
-        let done = watch(step, &probe(), look, || ready(())).await;
+        let done = watch(step, &probe(), check, || ready(())).await;
         done.is_ok().then(|| began.elapsed().as_secs())
     }
 
@@ -248,28 +251,32 @@ mod tests {
         const FOREVER: u64 = 1 << 20;
         let restart = RestartStep::Restart(MachinePod::ApiServer);
         let stop = RestartStep::Stop(MachinePod::ApiServer);
-        let ending = [(3, Seen::Answers), (15, Seen::Listens)];
-        let and = |next: &[(u64, Seen)]| [&ending[..], next].concat();
+        let ending = [(3, PodState::Answers), (15, PodState::Listens)];
+        let and = |next: &[(u64, PodState)]| [&ending[..], next].concat();
         // It is down for 7 seconds, and then has to answer for a while.
-        let seen = and(&[(7, Seen::Gone)]);
+        let seen = and(&[(7, PodState::Gone)]);
         assert_eq!(waited(&restart, &seen).await, Some(29));
         assert_eq!(waited(&stop, &seen).await, Some(18));
         // Its kubelet has no reason to restart it.
         assert_eq!(waited(&restart, &[]).await, Some(30));
         assert_eq!(waited(&stop, &[]).await, None);
         // It takes more than a minute to finish its requests.
-        let slow = [(1, Seen::Answers), (75, Seen::Listens), (5, Seen::Gone)];
+        let slow = [
+            (1, PodState::Answers),
+            (75, PodState::Listens),
+            (5, PodState::Gone),
+        ];
         assert_eq!(waited(&restart, &slow).await, Some(85));
         // Its machine is busy: it starts late, and not every answer comes in time.
-        let busy = [(3, Seen::Answers), (200, Seen::Gone)];
-        let late = [(1, Seen::Answers), (4, Seen::Listens)];
+        let busy = [(3, PodState::Answers), (200, PodState::Gone)];
+        let late = [(1, PodState::Answers), (4, PodState::Listens)];
         let busy = [&busy[..], &late.repeat(20)].concat();
         assert!(waited(&restart, &busy).await.is_some());
         // It is in a crash loop.
-        let crash = [(2, Seen::Answers), (20, Seen::Gone)];
+        let crash = [(2, PodState::Answers), (20, PodState::Gone)];
         let crashes = crash.repeat(50);
         assert_eq!(waited(&restart, &crashes).await, None);
-        let never = and(&[(FOREVER, Seen::Gone)]);
+        let never = and(&[(FOREVER, PodState::Gone)]);
         assert_eq!(waited(&restart, &never).await, None);
     }
 
@@ -277,10 +284,10 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_kubelet_that_holds_a_pod_back_is_noticed() {
         let restarts = Cell::new(0);
-        let look = || {
+        let check = || {
             ready(match restarts.get() {
-                0 => Seen::Gone,
-                _ => Seen::Answers,
+                0 => PodState::Gone,
+                _ => PodState::Answers,
             })
         };
         let free = || {
@@ -288,7 +295,7 @@ mod tests {
             ready(())
         };
         let restart = RestartStep::Restart(MachinePod::ApiServer);
-        assert_eq!(watch(&restart, &probe(), look, free).await, Ok(()));
+        assert_eq!(watch(&restart, &probe(), check, free).await, Ok(()));
         assert_eq!(restarts.get(), 1);
     }
 
@@ -304,14 +311,14 @@ mod tests {
         let port = listener.local_addr().unwrap().port();
         let shutdown = CancellationToken::new();
         tokio::spawn(listen::serve(listener, app, None, shutdown));
-        for (milliseconds, seen) in [(30, Seen::Listens), (10_000, Seen::Answers)] {
+        for (milliseconds, seen) in [(30, PodState::Listens), (10_000, PodState::Answers)] {
             let probe = PodProbe {
                 at: HostPort { port, ..probe().at },
                 question: Some(("http", "/readyz".to_owned())),
                 timeout: Duration::from_millis(milliseconds),
                 ..probe()
             };
-            assert_eq!(Gate::new(&probe).look().await, seen, "{milliseconds}");
+            assert_eq!(Gate::new(&probe).check().await, seen, "{milliseconds}");
         }
     }
 
@@ -341,21 +348,21 @@ mod tests {
         };
         let shutdown = CancellationToken::new();
         let serving = tokio::spawn(listen::serve(listener, app, None, shutdown.clone()));
-        assert_eq!(Gate::new(&probe).look().await, Seen::Answers);
+        assert_eq!(Gate::new(&probe).check().await, PodState::Answers);
         for (scheme, path, seen) in [
-            ("http", "/readyz", Seen::Answers),
-            ("http", "/broken", Seen::Listens),
-            ("http", "/", Seen::Listens),
-            ("https", "/readyz", Seen::Listens),
+            ("http", "/readyz", PodState::Answers),
+            ("http", "/broken", PodState::Listens),
+            ("http", "/", PodState::Listens),
+            ("https", "/readyz", PodState::Listens),
         ] {
             probe.question = Some((scheme, path.to_owned()));
-            assert_eq!(Gate::new(&probe).look().await, seen, "{scheme} {path}");
-            assert_eq!(answers(&probe).await, seen == Seen::Answers);
-            assert_eq!(is_down(&probe).await, seen != Seen::Answers);
+            assert_eq!(Gate::new(&probe).check().await, seen, "{scheme} {path}");
+            assert_eq!(answers(&probe).await, seen == PodState::Answers);
+            assert_eq!(is_down(&probe).await, seen != PodState::Answers);
         }
         shutdown.cancel();
         serving.await.unwrap().unwrap();
-        assert_eq!(Gate::new(&probe).look().await, Seen::Gone);
+        assert_eq!(Gate::new(&probe).check().await, PodState::Gone);
     }
 
     /// Otherwise the API server of an only machine would restart, without an approval, because it is slow.

@@ -111,9 +111,9 @@ pub(super) fn installed_kubelet(
     let is_recent = written.is_some_and(|at| now.duration_since(at).abs() < NOTED);
     if !is_busy
         && !is_recent
-        && let Err(error) = look(settings, &note)
+        && let Err(error) = ask_version(settings, &note)
     {
-        tracing::warn!(%error, "nobody knows which kubelet is installed");
+        tracing::warn!(%error, "cannot determine the installed kubelet");
     }
     noted().or(before)
 }
@@ -140,7 +140,7 @@ fn order(settings: &Settings, command: &str) -> io::Result<PathBuf> {
 }
 
 /// Has systemd write a new `note`, and waits for that briefly. The old one stays until then.
-fn look(settings: &Settings, note: &Path) -> io::Result<()> {
+fn ask_version(settings: &Settings, note: &Path) -> io::Result<()> {
     let before = written(note);
     let (kubelet, to) = (program::KUBELET, shell_word(&note.to_string_lossy()));
     let script = order(

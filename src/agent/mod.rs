@@ -107,7 +107,7 @@ pub enum AgentError {
         #[source]
         source: io::Error,
     },
-    /// Accepting connections failed for good.
+    /// Accepting connections failed permanently.
     #[error("no connection can be accepted any more")]
     Serve(#[source] io::Error),
 }
@@ -122,7 +122,7 @@ pub async fn run(settings: &Settings, shutdown: CancellationToken) -> Result<(),
     })?;
     if let Err(error) = alone(settings, changes::resume) {
         // The next change tries this again, and reports work meanwhile.
-        tracing::warn!(%error, "cannot go on with earlier changes");
+        tracing::warn!(%error, "cannot resume earlier changes");
     }
     let address = settings.listen;
     let listener = TcpListener::bind(address).await;
@@ -330,7 +330,7 @@ async fn get_report(
     let uptime = agent.clock.monotonic();
     let seen = agent.work(move |settings| {
         let probe = restart::api_server(settings, uptime);
-        look(settings).map(|report| (report, probe))
+        scan(settings).map(|report| (report, probe))
     });
     let (mut report, probe) = seen.await.map_err(|error| refused(&error))?;
     if let Some(probe) = probe {
@@ -342,7 +342,7 @@ async fn get_report(
 }
 
 /// The present state of this machine.
-fn look(settings: &Settings) -> Result<MachineReport, TooManyFiles> {
+fn scan(settings: &Settings) -> Result<MachineReport, TooManyFiles> {
     let (files, journal) = changes::known(settings)?;
     let (is_busy, now) = (journal.restarting().is_some(), Clock::system().now());
     Ok(MachineReport {

@@ -289,7 +289,7 @@ async fn a_step_that_cannot_be_noted_is_not_done_again() {
         fs::remove_dir(&obstacle).unwrap();
     };
     tokio::join!(agent.restart(false), meanwhile);
-    let restart = look(&settings).unwrap().restart.unwrap();
+    let restart = scan(&settings).unwrap().restart.unwrap();
     assert_eq!((restart.step, restart.failed), (None, None));
 }
 

@@ -21,7 +21,7 @@ use crate::pki::valid_until;
 
 /// List certificates, the first to expire first.
 ///
-/// These are the certificates that machines show to whoever connects, workers included, those that Seedbed has issued, your own
+/// These are the serving certificates of machines, workers included, those that Seedbed has issued, your own
 /// CAs, and your client certificate for an external etcd.
 ///
 /// Uses the current kubeconfig, which has to be allowed to read Secrets. docs/certificates.md says how they are renewed.

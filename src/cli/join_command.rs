@@ -41,7 +41,7 @@ pub(super) struct JoinCommand {
     pool: Option<String>,
 
     /// For a control-plane machine. Puts the keys of all CAs into the new cluster, encrypted, for two hours. The command
-    /// decrypts them: anyone who has it is an administrator for good.
+    /// decrypts them: anyone who has it is an administrator permanently.
     #[arg(long, conflicts_with = "pool")]
     control_plane: bool,
 
@@ -163,12 +163,12 @@ fn address(server: &http::Uri) -> Option<String> {
 }
 
 /// A Secret, read once, so that its certificate and key belong together.
-struct Stored {
+struct StoredSecret {
     name: String,
     data: SecretData,
 }
 
-impl Stored {
+impl StoredSecret {
     /// Takes out the value of one key.
     fn take(&mut self, key: &str) -> Result<Vec<u8>, JoinError> {
         let value = self.data.remove(key).map(|value| value.0);
@@ -210,8 +210,8 @@ impl Seed {
         )?)
     }
 
-    async fn secret(&self, name: &str) -> Result<Stored, JoinError> {
-        Ok(Stored {
+    async fn secret(&self, name: &str) -> Result<StoredSecret, JoinError> {
+        Ok(StoredSecret {
             name: name.to_owned(),
             data: self.read(name).await?.data.unwrap_or_default(),
         })

@@ -29,7 +29,7 @@ use crate::resolve::control_plane::Resolved;
 use crate::runtime::clock::Clock;
 use crate::versions::{KUBELETS_BEHIND, images};
 
-/// Show how a change reaches machines that run, and what clients notice.
+/// Show how a change reaches running machines, and what clients notice.
 ///
 /// For a ControlPlane, an EtcdCluster on its own machines or a NodePool, it shows what each machine runs and gets, which one is
 /// next, what the rollout waits for, and how to approve it.
@@ -41,7 +41,7 @@ use crate::versions::{KUBELETS_BEHIND, images};
 /// Uses the current kubeconfig. docs/upgrades.md explains the rules.
 ///
 /// Exit code: 0 when every machine is up to date; 1 while machines are changed or wait for a maintenance window, or the plan
-/// has to be approved; 2 when a machine has not taken its change, when something else has to be in order first, or when the
+/// has to be approved; 2 when the change failed on a machine, when another problem blocks the rollout, or when the
 /// object cannot be read.
 #[derive(Args)]
 pub(super) struct Plan {

@@ -320,7 +320,7 @@ fn replaced(change: &Change) -> String {
     format!("{name} has new files, {how}: {news}")
 }
 
-/// Describes the edited files that a machine got anew; `None` if there were none.
+/// Describes the edited files that were overwritten on a machine; `None` if there were none.
 fn overwritten(change: &Change) -> Option<String> {
     let edited: Vec<&str> = change.overwrites.iter().map(String::as_str).collect();
     let (name, edited) = (&change.machine, edited.join(", "));

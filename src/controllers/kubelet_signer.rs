@@ -13,7 +13,7 @@ use crate::pki::Ca;
 use crate::pki::issue::certify;
 use crate::pki::state::FoundCa;
 use crate::tokens::request::Request;
-use crate::tokens::signing::{Approved, SIGNING_DURATION};
+use crate::tokens::signing::{self, Approved, SIGNING_DURATION};
 use crate::workload::put_certificate;
 
 /// Signs `approved` requests in the workload cluster that `client` reaches. `object` is in the namespace of its ControlPlane.
@@ -37,9 +37,10 @@ pub async fn sign(
     };
     let (longest, now) = (signing_duration(control_plane), context.clock.now());
     let certified = || {
+        let reserved = signing::reserved(control_plane);
         let one = |approved: Approved| {
             // Approved requests that kubelets may not make get no certificate. If the CA has expired, the status says so.
-            let what = approved.certification(longest).ok()?;
+            let what = approved.certification(longest, &reserved).ok()?;
             let certificate = certify(&ca, &what, now).ok()?;
             Some((approved.request, certificate))
         };

@@ -22,7 +22,7 @@ use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 use super::context::{Context, ObjectContext};
 use super::error::{Error, ErrorClass};
 use super::memory::{Known, Memories};
-use super::triggers::{self, Trigger};
+use super::triggers::{self, Triggers, of_control_planes, of_etcd_clusters, of_node_pools};
 use super::watches::{changed, every, stored, watched};
 use super::{control_plane, etcd_cluster, node_pool, unreadable};
 use crate::bounds::Bound;
@@ -34,7 +34,7 @@ use crate::runtime::backoff::Backoff;
 /// Deadline of one reconcile.
 const DEADLINE: Duration = Bound::ReconcileMilliseconds.time();
 
-/// How long a controller pauses after each look at its reconciles, per reconcile that runs or waits for its permit.
+/// How long a controller pauses after polling its reconciles, per reconcile that runs or waits for its permit.
 const PAUSE_PER_RECONCILE: Duration = Duration::from_micros(50);
 /// Shorter pauses are left out: timers count milliseconds.
 const SHORTEST_PAUSE: Duration = Duration::from_millis(1);
@@ -69,13 +69,6 @@ trait Reconciled:
         permit: &mut Permit,
         context: &ObjectContext<'_, Self::Memory>,
     ) -> impl Future<Output = Result<Duration, Error>> + Send;
-
-    /// Watches on other objects that this kind depends on. `store` has the objects of this kind.
-    fn triggers(
-        store: &reflector::Store<Guarded<Self>>,
-        context: &Arc<Context>,
-        namespace: &str,
-    ) -> Vec<Trigger<Self>>;
 }
 
 impl Reconciled for ControlPlane {
@@ -89,14 +82,6 @@ impl Reconciled for ControlPlane {
     ) -> Result<Duration, Error> {
         Box::pin(control_plane::reconcile(object, permit, context)).await
     }
-
-    fn triggers(
-        store: &reflector::Store<Guarded<Self>>,
-        context: &Arc<Context>,
-        namespace: &str,
-    ) -> Vec<Trigger<Self>> {
-        triggers::of_control_planes(store, context, namespace)
-    }
 }
 
 impl Reconciled for EtcdCluster {
@@ -109,14 +94,6 @@ impl Reconciled for EtcdCluster {
         context: &ObjectContext<'_, Self::Memory>,
     ) -> Result<Duration, Error> {
         etcd_cluster::reconcile(object, permit, context).await
-    }
-
-    fn triggers(
-        store: &reflector::Store<Guarded<Self>>,
-        context: &Arc<Context>,
-        namespace: &str,
-    ) -> Vec<Trigger<Self>> {
-        triggers::of_etcd_clusters(store, context, namespace)
     }
 }
 
@@ -135,14 +112,6 @@ impl Reconciled for NodePool {
     ) -> Result<Duration, Error> {
         node_pool::reconcile(object, permit, context).await
     }
-
-    fn triggers(
-        _store: &reflector::Store<Guarded<Self>>,
-        context: &Arc<Context>,
-        namespace: &str,
-    ) -> Vec<Trigger<Self>> {
-        triggers::of_node_pools(context, namespace)
-    }
 }
 
 /// Runs all controllers in these namespaces until `shutdown`, then lets running reconciles finish.
@@ -160,18 +129,18 @@ pub async fn run(
     let first = PriorityGate::default();
     let early = || FairLimit::new(concurrency, Priority::High(first.clone()));
     for namespace in namespaces {
-        let (context, shutdown) = (&context, &shutdown);
-        running.spawn(drive::<ControlPlane>(context, namespace, early(), shutdown));
-        running.spawn(drive::<EtcdCluster>(context, namespace, early(), shutdown));
+        let (context, stop) = (&context, &shutdown);
+        running.spawn(drive(of_control_planes, context, namespace, early(), stop));
+        running.spawn(drive(of_etcd_clusters, context, namespace, early(), stop));
         let late = FairLimit::new(concurrency.div_ceil(4), Priority::Low(first.clone()));
-        running.spawn(drive::<NodePool>(context, namespace, late, shutdown));
+        running.spawn(drive(of_node_pools, context, namespace, late, stop));
     }
     while let Some(ended) = running.join_next().await {
         if let Err(error) = ended {
             tracing::error!(%error, "a controller died");
         }
         if !shutdown.is_cancelled() {
-            tracing::error!("a controller ended by itself; stopping the others");
+            tracing::error!("a controller exited unexpectedly; stopping the others");
             shutdown.cancel();
         }
     }
@@ -187,8 +156,9 @@ struct Driver<K: Reconciled> {
     shutdown: CancellationToken,
 }
 
-/// Runs one controller with its watches until `shutdown`.
+/// Runs one controller until `shutdown`, with the watch on its kind and those on what it depends on.
 fn drive<K: Reconciled>(
+    dependencies: Triggers<K>,
     context: &Arc<Context>,
     namespace: &str,
     limit: FairLimit,
@@ -202,7 +172,7 @@ fn drive<K: Reconciled>(
     let events = within_budget(move || watched(api.clone(), every()))
         .modify(|object| object.managed_fields_mut().clear())
         .inspect(move |event| noticed::<K>(event.as_ref(), &mut known, &watching, &remembered));
-    let mut triggers = K::triggers(&reader, context, namespace);
+    let mut triggers = dependencies(&reader, context, namespace);
     triggers.push(trigger_self(changed(stored(events, writer)), ()).boxed());
     let requests = triggers::requests(triggers, reader.clone())
         .take_until(shutdown.clone().cancelled_owned())
@@ -342,7 +312,7 @@ fn failed<K: Reconciled>(
     let name = guarded.name_any();
     let namespace = guarded.namespace();
     if class == ErrorClass::Conflict {
-        tracing::debug!(kind = K::KIND, namespace, name, %error, "somebody else was faster");
+        tracing::debug!(kind = K::KIND, namespace, name, %error, "conflict with a concurrent write");
     } else {
         tracing::warn!(kind = K::KIND, namespace, name, %error, class = class.label(), "reconcile failed");
     }

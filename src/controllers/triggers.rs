@@ -25,6 +25,9 @@ use crate::objects::names;
 /// Requests to reconcile objects of one kind, from one watch.
 pub type Trigger<K> = BoxStream<'static, watcher::Result<ReconcileRequest<Guarded<K>>>>;
 
+/// Starts the watches on the objects that a kind depends on, in one namespace. The store has the objects of that kind.
+pub type Triggers<K> = fn(&Store<Guarded<K>>, &Arc<Context>, &str) -> Vec<Trigger<K>>;
+
 /// ControlPlanes depend on their EtcdCluster and their Secrets, and clean up after deleted NodePools.
 pub fn of_control_planes(
     store: &Store<Guarded<ControlPlane>>,
@@ -71,7 +74,11 @@ pub fn of_etcd_clusters(
 }
 
 /// NodePools depend on their Secrets.
-pub fn of_node_pools(context: &Arc<Context>, namespace: &str) -> Vec<Trigger<NodePool>> {
+pub fn of_node_pools(
+    _store: &Store<Guarded<NodePool>>,
+    context: &Arc<Context>,
+    namespace: &str,
+) -> Vec<Trigger<NodePool>> {
     let ours = watcher::Config::default().labels(names::LABEL_NODE_POOL);
     let secrets = secrets(context, namespace, ours, |seen| &seen.node_pools);
     vec![trigger_owners(secrets, (), ()).boxed()]

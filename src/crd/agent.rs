@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::rules;
 
-/// The agent on machines, by which Seedbed sees and changes their files.
+/// The agent that reports and updates the files of machines.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = rules::agent_image())]
@@ -13,7 +13,7 @@ pub struct Agent {
     /// Run the agent. Machines get it when they boot from their Secrets again. Default false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
-    /// Its image: that of the operator, best with its digest. Required with `enabled`.
+    /// Image of the agent: the operator's image, preferably by digest. Required with `enabled`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512))]
     #[x_kube(validation = rules::image())]

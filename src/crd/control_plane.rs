@@ -79,6 +79,7 @@ use super::{
     validation = rules::one_way("certificates.keyAlgorithm", "'ECDSA-P256'"),
     validation = rules::one_way("certificates.directory", "'/etc/kubernetes/pki'"),
     validation = rules::hardened_from_the_start(),
+    validation = rules::one_way_etcd_prefix(),
     validation = rules::agent_for_in_place()
 )]
 #[serde(rename_all = "camelCase")]
@@ -130,7 +131,7 @@ pub struct ControlPlaneSpec {
     /// CoreDNS.
     #[serde(default, rename = "coreDNS", skip_serializing_if = "Option::is_none")]
     pub core_dns: Option<CoreDns>,
-    /// The agent on control-plane machines, by which Seedbed sees and changes their files.
+    /// The agent that reports and updates the files of control-plane machines.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agent: Option<Agent>,
     /// Taints of control-plane Nodes. Absent: `node-role.kubernetes.io/control-plane:NoSchedule`;

@@ -63,7 +63,7 @@ pub struct ControlPlaneStatus {
     #[schemars(length(max = 64))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub machines: Vec<MachineStatus>,
-    /// How far changes are on machines that run. Absent with strategy OnBoot.
+    /// Progress of the rollout to running machines. Absent with strategy OnBoot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<RolloutStatus>,
     /// Certificates.
@@ -111,18 +111,18 @@ pub struct MachineStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
     pub running_revision: Option<String>,
-    /// Files that somebody has edited on the machine since it has booted, or put among its static pods. Only with an agent.
+    /// Files that were edited on the machine since it booted, or added to its static pod manifests. Only with an agent.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), inner(length(min = 1, max = 512)))]
     pub drift: Vec<String>,
     /// The agent on the machine, once it has answered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agent: Option<AgentStatus>,
-    /// When the first certificate expires that the machine's API server or etcd member serves, RFC 3339.
+    /// Earliest expiry of the serving certificates of the machine's API server and etcd member, RFC 3339.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "super::schema::time")]
     pub certificates_expire: Option<String>,
-    /// When each certificate expires that the machine shows to whoever connects.
+    /// Expiry of each serving certificate of the machine.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
@@ -154,7 +154,7 @@ pub struct MachineStatus {
     pub message: Option<String>,
 }
 
-/// A certificate that a machine shows to whoever connects.
+/// A serving certificate of a machine.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ServedCertificate {

@@ -144,7 +144,7 @@ pub struct EtcdClusterSpec {
     /// Files and commands for the machines, and the format of the user data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machine_config: Option<MachineConfig>,
-    /// The agent on the machines, by which Seedbed sees and changes their files.
+    /// The agent that reports and updates the files of the machines.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agent: Option<Agent>,
     /// How changes reach machines that run.

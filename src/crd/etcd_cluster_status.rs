@@ -54,7 +54,7 @@ pub struct EtcdClusterStatus {
     #[schemars(length(max = 64))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub machines: Vec<MachineStatus>,
-    /// How far changes are on its own machines. Absent with strategy OnBoot.
+    /// Progress of the rollout to its own machines. Absent with strategy OnBoot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<RolloutStatus>,
     /// For a cluster on its own machines: a CA that existed before the EtcdCluster and is in use. Whoever

@@ -21,7 +21,7 @@ pub struct NodeKubelet {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub extra_args: Option<Vec<Arg>>,
-    /// From where machines that run get the kubelet of `version`, with strategy InPlace. Default: each machine keeps the
+    /// Where running machines get the kubelet of `version`, with strategy InPlace. Default: each machine keeps the
     /// kubelet of its image or package, and you replace it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<KubeletSource>,
@@ -37,18 +37,18 @@ impl NodeKubelet {
     }
 }
 
-/// From where machines get a kubelet. Set exactly one field.
+/// Source of the kubelet binary. Set exactly one field.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = rules::one_kubelet_source())]
 pub struct KubeletSource {
-    /// A web server that has the program as a file. `{}`: the official releases.
+    /// A web server that serves the binary. `{}`: the official releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub url: Option<KubeletUrl>,
-    /// An image that has the program as a file. Machines need containerd.
+    /// An image that contains the binary. Machines need containerd.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<KubeletImage>,
-    /// `{}`: you install the program, or a package manager does. `status.rollout` says where it is missing, and each kubelet
+    /// `{}`: you install the binary, or a package manager does. `status.rollout` says where it is missing, and each kubelet
     /// restarts with it when its machine is next.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub manual: Option<ManualKubelet>,
@@ -58,13 +58,13 @@ pub struct KubeletSource {
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct KubeletUrl {
-    /// URL of the program, with `{version}` and `{architecture}` where these stand. Default
+    /// URL of the binary, with the placeholders `{version}` and `{architecture}`. Default
     /// `https://dl.k8s.io/release/{version}/bin/linux/{architecture}/kubelet`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 1024))]
     #[x_kube(validation = rules::program_url())]
     pub template: Option<String>,
-    /// SHA-256 of the program by architecture, such as `amd64`. Default: what the server has at the same URL with `.sha256`
+    /// SHA-256 of the binary by architecture, such as `amd64`. Default: what the server has at the same URL with `.sha256`
     /// at its end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "super::schema::checksums")]
@@ -75,19 +75,19 @@ pub struct KubeletUrl {
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct KubeletImage {
-    /// Reference of the image with its registry, and with `{version}` and `{architecture}` where these stand, such as
+    /// Reference of the image with its registry, and with the placeholders `{version}` and `{architecture}`, such as
     /// `registry.example.net/kubelet:{version}`. One with a digest has to be changed with each version.
     #[serde(rename = "ref")]
     #[schemars(length(min = 1, max = 512))]
     #[x_kube(validation = rules::program_image())]
     pub reference: String,
-    /// Path of the program in the image. Default `/usr/bin/kubelet`.
+    /// Path of the binary in the image. Default `/usr/bin/kubelet`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 2, max = 1024))]
     #[x_kube(validation = rules::absolute_path("path"))]
     pub path: Option<String>,
 }
 
-/// Nothing has to be said of a kubelet that somebody else installs.
+/// A kubelet that is installed outside of Seedbed. Has no settings.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct ManualKubelet {}

@@ -255,7 +255,7 @@ pub struct NodePoolStatus {
     #[schemars(length(max = 512))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub draining: Vec<DrainStatus>,
-    /// How far changes are on workers that run. Absent with strategy OnBoot.
+    /// Progress of the rollout to running workers. Absent with strategy OnBoot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<WorkerRolloutStatus>,
     /// Open pool: name of the machine-config Secret.
@@ -287,14 +287,14 @@ pub struct WorkerStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
     pub running_revision: Option<String>,
-    /// Files that somebody has edited on the machine since it has booted, or put among its static pods. Only with an agent.
+    /// Files that were edited on the machine since it booted, or added to its static pod manifests. Only with an agent.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), inner(length(min = 1, max = 512)))]
     pub drift: Vec<String>,
     /// The agent on the machine, once it has answered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agent: Option<AgentStatus>,
-    /// When each certificate expires that the machine shows to whoever connects.
+    /// Expiry of each serving certificate of the machine.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]

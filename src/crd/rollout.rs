@@ -1,4 +1,4 @@
-//! How changes reach machines that run: what a user chooses, and how far it is.
+//! Spec and status of rollouts to running machines.
 
 use std::fmt;
 
@@ -22,18 +22,18 @@ pub struct Rollout {
     /// `seedbed.dev/approve`. Default Automatic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub approval: Option<RolloutApproval>,
-    /// Maintenance windows: a machine is only begun while one of them is open, and then it is finished. Repairs of etcd's
+    /// Maintenance windows: a change to a machine starts only in an open window, and may end after it. Repairs of etcd's
     /// members and certificates that are about to expire never wait. Default: always.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     pub windows: Option<Vec<RolloutWindow>>,
-    /// InPlace: before which restarts of its kubelet a Node is drained. Never: before none, and it is not cordoned either. Minor:
+    /// InPlace: when to drain a Node before its kubelet restarts. Never: neither drain nor cordon it. Minor:
     /// before another minor release. Always: also before new settings and patch releases. Default Minor, but Nodes whose taints
     /// keep pods away are only cordoned. Where etcd is elsewhere, reimaging counts like another minor release. An EtcdCluster
     /// has no Nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain: Option<RolloutDrain>,
-    /// What becomes of files that somebody has edited on a machine. Report: they stay, `status.machines` names them, and one for
+    /// How to handle files that were edited on a machine. Report: they stay, `status.machines` names them, and one for
     /// which something would have to restart holds every rollout InPlace. Overwrite: with strategy InPlace, Seedbed's files come
     /// back like any other change, each at most once a day. Default Report.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -48,7 +48,7 @@ impl Rollout {
     }
 }
 
-/// A time that comes again and again, in which machines may be begun.
+/// A recurring period in which changes to machines may start.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RolloutWindow {
@@ -92,11 +92,11 @@ pub enum RolloutApproval {
     Manual,
 }
 
-/// Before which restarts of its kubelet a Node is drained.
+/// When to drain a Node before its kubelet restarts.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize, JsonSchema)]
 #[schemars(transform = super::schema::values)]
 pub enum RolloutDrain {
-    /// Before none: pods run on as far as the kubelet lets them.
+    /// Never: pods keep running unless the kubelet restarts them.
     Never,
     /// Before another minor release, which may restart all containers.
     Minor,
@@ -104,7 +104,7 @@ pub enum RolloutDrain {
     Always,
 }
 
-/// What becomes of files that somebody has edited on a machine.
+/// How to handle files that were edited on a machine.
 #[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Eq, Serialize, JsonSchema)]
 #[schemars(transform = super::schema::values)]
 pub enum DriftPolicy {
@@ -121,7 +121,7 @@ pub enum DriftPolicy {
 pub struct RolloutStatus {
     /// What the rollout does now: Idle, AwaitingApproval, AwaitingWindow, Rolling, Held or Failed.
     pub phase: RolloutPhase,
-    /// What is to be done. Absent while every machine is up to date.
+    /// The pending changes. Absent while every machine is up to date.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<RolloutPlan>,
     /// The machine that is being changed. It is finished before another one begins.
@@ -167,13 +167,13 @@ pub enum RolloutPhase {
     Idle,
     /// A person has to approve the plan.
     AwaitingApproval,
-    /// The next machine is begun when a maintenance window opens.
+    /// The next machine changes when a maintenance window opens.
     AwaitingWindow,
     /// A machine is being changed.
     Rolling,
     /// Something else has to be in order first.
     Held,
-    /// A machine has not taken its change. No other one is touched before the plan is approved again, or the spec changes.
+    /// The change failed on a machine. No other machine changes until the plan is approved again, or the spec changes.
     Failed,
 }
 
@@ -197,7 +197,7 @@ pub enum RolloutStep {
     Replace,
 }
 
-/// The most that a plan interrupts on a machine, beginning with the least.
+/// Highest impact of a plan on a machine, from low to high.
 #[derive(
     Clone, Copy, Debug, Deserialize, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema,
 )]
@@ -222,15 +222,15 @@ impl fmt::Display for RolloutClass {
     }
 }
 
-/// Machines and what they are to get. An approval names its hash.
+/// Machines and their pending changes. An approval names its hash.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RolloutPlan {
     /// Changes with every machine and revision in the plan.
     #[schemars(length(max = 16))]
     pub hash: String,
-    /// The most that restarts on a machine, beginning with the least: Kubelet, StaticPods, Etcd, AllPods, or Machine if it is
-    /// reimaged. Absent: nothing does, or nobody knows yet.
+    /// Highest impact on a machine, from low to high: Kubelet, StaticPods, Etcd, AllPods, or Machine if it is
+    /// reimaged. Absent: nothing restarts, or not known yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub class: Option<RolloutClass>,
     /// How the machines are changed.
@@ -253,7 +253,7 @@ pub struct RolloutPlan {
     #[schemars(length(max = 64))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub machines: Vec<PlannedMachine>,
-    /// A machine whose change was taken back: by somebody who did not want its release, or by its agent. No other machine is
+    /// A machine whose change was reverted: a user cancelled its release, or its agent rolled it back. No other machine is
     /// touched before the plan is approved again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
@@ -281,7 +281,7 @@ pub struct PlannedMachine {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), inner(length(min = 1, max = 1024)))]
     pub steps: Vec<String>,
-    /// Hashes of what somebody has edited on the machine, and the plan overwrites.
+    /// Hashes of the local edits on the machine that the plan overwrites.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), inner(length(min = 1, max = 16)))]
     pub edits: Vec<String>,

@@ -158,7 +158,7 @@ pub fn conditions(_: &mut SchemaGenerator) -> Schema {
                 },
                 "observedGeneration": {
                     "type": "integer", "format": "int64", "minimum": 0,
-                    "description": "Generation of the spec that the condition speaks of.",
+                    "description": "Generation of the spec that the condition is based on.",
                 },
                 "lastTransitionTime": {
                     "type": "string", "format": "date-time",
@@ -167,11 +167,11 @@ pub fn conditions(_: &mut SchemaGenerator) -> Schema {
                 "reason": {
                     "type": "string", "minLength": 1, "maxLength": 1024,
                     "pattern": "^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$",
-                    "description": "Why, as one word for programs.",
+                    "description": "Machine-readable reason, in CamelCase.",
                 },
                 "message": {
                     "type": "string", "maxLength": 32768,
-                    "description": "Why, for people.",
+                    "description": "Human-readable details.",
                 },
             },
         },

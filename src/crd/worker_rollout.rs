@@ -1,4 +1,4 @@
-//! How changes reach workers that run: what a user chooses, and how far it is.
+//! Spec and status of rollouts to running workers.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;
@@ -27,15 +27,15 @@ pub struct WorkerRollout {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 512))]
     pub max_unavailable: Option<i32>,
-    /// Maintenance windows: a worker is only begun while one of them is open, and then it is finished. Default: always.
+    /// Maintenance windows: a change to a worker starts only in an open window, and may end after it. Default: always.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     pub windows: Option<Vec<RolloutWindow>>,
-    /// InPlace: before which restarts of its kubelet a Node is drained. Never: before none. Minor: before another minor release.
+    /// InPlace: when to drain a Node before its kubelet restarts. Never: do not drain it. Minor: before another minor release.
     /// Always: also before new settings and patch releases. Workers that are reimaged are always drained. Default Minor.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain: Option<RolloutDrain>,
-    /// What becomes of files that somebody has edited on a worker. Report: they stay, `status.machines` names them, and rollouts
+    /// How to handle files that were edited on a worker. Report: they stay, `status.machines` names them, and rollouts
     /// InPlace leave out a worker with another file for its kubelet. Overwrite: with strategy InPlace, Seedbed's files come back
     /// like any other change, each at most once a day. Default Report.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -48,7 +48,7 @@ pub struct WorkerRollout {
 pub struct WorkerRolloutStatus {
     /// What the rollout does now: Idle, AwaitingApproval, AwaitingWindow, Rolling, Held or Failed.
     pub phase: RolloutPhase,
-    /// What workers are to get. Absent while each of them has it.
+    /// The pending changes. Absent while every worker is up to date.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<WorkerPlan>,
     /// Workers that are being changed in place. `status.machines` says which ones are being reimaged.
@@ -62,18 +62,18 @@ pub struct WorkerRolloutStatus {
     pub message: Option<String>,
 }
 
-/// What workers are to get. An approval names its hash.
+/// Pending changes of workers. An approval names its hash.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct WorkerPlan {
-    /// Changes with every other plan, and when a worker has not taken its change.
+    /// Changes with every other plan, and when the change fails on a worker.
     #[schemars(length(max = 16))]
     pub hash: String,
     /// Changes with the spec of the pool or of its ControlPlane, and with what they refer to.
     #[schemars(length(max = 16))]
     pub source: String,
-    /// The most that restarts on a worker: Kubelet, AllPods if the kubelet gets another minor release, for which the worker is
-    /// drained, or Machine if it is reimaged. Absent: nobody knows yet.
+    /// Highest impact on a worker: Kubelet, AllPods if the kubelet gets another minor release, for which the worker is
+    /// drained, or Machine if it is reimaged. Absent: not known yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub class: Option<RolloutClass>,
     /// Oldest version of a kubelet that gets another one, when the plan was made. Absent: none does.
@@ -84,7 +84,7 @@ pub struct WorkerPlan {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32))]
     pub to: Option<String>,
-    /// Workers that have yet to get something, in the order in which they are changed.
+    /// Workers with pending changes, in the order in which they are changed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 512))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
@@ -93,11 +93,11 @@ pub struct WorkerPlan {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 512), inner(length(max = 63)))]
     pub reimaging: Vec<String>,
-    /// A worker that has not taken its change. No other one is touched before the plan is approved, or the spec changes.
+    /// A worker whose change failed. No other worker changes until the plan is approved, or the spec changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     pub taken_back: Option<String>,
-    /// Why it has not. Absent: somebody has cancelled its release.
+    /// Why it failed. Absent: its release was cancelled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024))]
     pub failure: Option<String>,
@@ -114,7 +114,7 @@ pub struct PlannedWorker {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), inner(length(min = 1, max = 1024)))]
     pub steps: Vec<String>,
-    /// Hashes of what somebody has edited on it, and the plan overwrites.
+    /// Hashes of the local edits on the worker that the plan overwrites.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), inner(length(min = 1, max = 16)))]
     pub edits: Vec<String>,

@@ -39,7 +39,7 @@ pub trait EtcdApi: Send + Sync {
     /// Promotes a learner to a voter. Only the leader knows whether it has caught up.
     fn promote<'a>(&'a self, leader: &'a MemberEndpoint, id: MemberId) -> Asked<'a, ()>;
 
-    /// Removes a member for good: its ID never comes back.
+    /// Removes a member permanently: its ID never comes back.
     fn remove<'a>(&'a self, through: &'a MemberEndpoint, id: MemberId) -> Asked<'a, ()>;
 
     /// Moves leadership to another voter. Only the leader can do this.

@@ -226,7 +226,7 @@ fn owners(contents: &Contents) -> Option<Command> {
     Some(Command::Program(program.chain(words).collect()))
 }
 
-/// The files in the order in which cloud-init writes them.
+/// The files in the order of user data, in which cloud-init also writes them.
 pub(super) fn in_order<'a>(files: &[&'a NodeFile]) -> Vec<&'a NodeFile> {
     let mut files = files.to_vec();
     files.sort_by_cached_key(|file| group(file));

@@ -12,7 +12,9 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use libdeflater::CompressionLvl;
 
-use super::boot::{Command, FIRST_BOOT_FOLDER, FIRST_BOOT_UNIT, HOLD, SPECIAL_BITS, waiting_place};
+use super::boot::{
+    Command, FIRST_BOOT_FOLDER, FIRST_BOOT_UNIT, HOLD, SPECIAL_BITS, in_order, waiting_place,
+};
 use super::stored::{Stored, gzip, stored};
 use crate::machine::NodeFile;
 
@@ -34,7 +36,10 @@ pub(super) fn document(files: &[&NodeFile], name: Option<&str>, commands: &[Comm
         format!("{{\n\"ignition\": {{\"version\": \"{VERSION}\"}},\n\"storage\": {{\"files\": [");
     let hostname = name.map(|name| NodeFile::new(HOSTNAME, 0o644, format!("{name}\n")));
     let hostname = hostname.filter(|_| files.iter().all(|file| file.path != HOSTNAME));
-    let all = files.iter().copied().chain(&hostname).chain([&script]);
+    let all = in_order(files)
+        .into_iter()
+        .chain(&hostname)
+        .chain([&script]);
     for (index, file) in all.enumerate() {
         text.push_str(if index == 0 { "\n" } else { ",\n" });
         write_file(&mut text, file);

@@ -9,7 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 use super::ManifestError;
 use super::args::last_value;
 use crate::crd::{HostPathMount, PatchTarget};
-use crate::domain::{ControlPlane, Machine, Patch, PatchChange, Profile};
+use crate::domain::{ControlPlane, Machine, Patch, PatchChange, Profile, UserFile};
 use crate::machine::NodeFile;
 use crate::pki::EncryptionKeys;
 
@@ -98,9 +98,18 @@ pub(super) fn files(
     Ok(files)
 }
 
+/// Whether each key is in one of the user's files, written as in a configuration of encryption.
+pub fn has_keys(files: &[UserFile], keys: &EncryptionKeys) -> bool {
+    keys.0.values().all(|key| {
+        let key = STANDARD.encode(**key);
+        let mut files = files.iter();
+        files.any(|file| memchr::memmem::find(file.content.as_slice(), key.as_bytes()).is_some())
+    })
+}
+
 /// The first key encrypts, every key decrypts, and plain text in etcd stays readable. Without keys, nothing is encrypted. The
 /// text for the same keys must not change: by its hash in published machine configs, the operator knows whether they are.
-fn encryption(keys: &EncryptionKeys) -> String {
+pub fn encryption(keys: &EncryptionKeys) -> String {
     let mut text = "apiVersion: apiserver.config.k8s.io/v1
 kind: EncryptionConfiguration
 resources:

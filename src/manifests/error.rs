@@ -79,6 +79,12 @@ pub enum ManifestError {
         /// What is wrong and what to do.
         fault: String,
     },
+    /// The kubelet's patched configuration, together with its arguments, breaks one of the kubelet's rules.
+    #[error("the kubelet does not start with its configuration, patches and arguments: {fault}")]
+    KubeletSettings {
+        /// What is wrong and what to do.
+        fault: String,
+    },
     /// The configuration exceeds its bound before any patch is applied.
     #[error(
         "the kubelet's configuration would have {bytes} bytes, {limit} are allowed; remove from \

@@ -82,7 +82,7 @@ fn is_whole(kind: &str, text: &str) -> bool {
 }
 
 /// Go's `strconv.ParseInt` with base 0: also 0x10, 0o17, 017, 0b11 and 1_000.
-fn whole(text: &str) -> Option<i128> {
+pub(super) fn whole(text: &str) -> Option<i128> {
     let (factor, digits) = match text.strip_prefix('-') {
         Some(digits) => (-1, digits),
         None => (1, text.strip_prefix('+').unwrap_or(text)),

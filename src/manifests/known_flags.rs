@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::faults::Fault;
+use super::flag_texts::unfit_text;
 use super::flag_values::{pairs, wanted};
 use super::{ArgOwner, parse_go_bool};
 use crate::crd::Arg;
@@ -106,15 +107,15 @@ pub(crate) fn flag_faults(owner: ArgOwner, minor: u32, arg: &Arg) -> Vec<Fault> 
         );
         faults.push(Fault::new(".value", what, format!("write {wanted}")));
     }
-    if name == FEATURE_GATES && owner != ArgOwner::Etcd {
-        faults.extend(gates_of_a_list(minor, value));
-    }
+    faults.extend(unfit_text(owner, name, value));
     faults.extend(unknown_names(owner, minor, name, value));
     faults.extend(match (owner, name) {
         (ArgOwner::ApiServer, "runtime-config") => unknown_apis(minor, value),
         (ArgOwner::Kubelet, "node-labels") => wrong_labels(value),
+        (ArgOwner::Etcd, FEATURE_GATES) => gates_of_etcd(minor, value),
         (ArgOwner::Etcd, name) => old_name(name, &release).into_iter().collect(),
-        (_, name) => unfit_text(name, value).into_iter().collect(),
+        (_, FEATURE_GATES) => gates_of_a_list(minor, value),
+        _ => Vec::new(),
     });
     faults
 }
@@ -129,24 +130,6 @@ fn old_name(name: &str, release: &str) -> Option<Fault> {
     Some(Fault::new(".name", what, fix))
 }
 
-/// Checks flags whose type accepts any text, but whose program accepts only some values.
-fn unfit_text(name: &str, value: &str) -> Option<Fault> {
-    let (is_fit, what, fix) = match name {
-        "cloud-provider" => (
-            matches!(value, "" | "external"),
-            "is a cloud provider that is no part of Kubernetes any more",
-            "write external, and install that provider's cloud controller manager in the new cluster",
-        ),
-        "oidc-issuer-url" => (
-            value.is_empty() || value.starts_with("https://"),
-            "is an issuer without TLS, which no API server takes",
-            "write its URL with https://",
-        ),
-        _ => return None,
-    };
-    (!is_fit).then(|| Fault::new(".value", format!("{} {what}", show(value)), fix))
-}
-
 /// Like [`flag_faults`], for a word on a command line. Without `=`, its value may be the next word, so only the name is
 /// checked.
 pub(super) fn word_faults(owner: ArgOwner, minor: u32, word: &str) -> Vec<Fault> {
@@ -159,6 +142,20 @@ pub(super) fn word_faults(owner: ArgOwner, minor: u32, word: &str) -> Vec<Fault>
     let mut faults = flag_faults(owner, minor, &arg);
     faults.retain(|fault| flag.contains('=') || fault.part == ".name");
     faults
+}
+
+fn gates_of_etcd(minor: u32, value: &str) -> Vec<Fault> {
+    let faults = pairs(value).filter_map(|gate| {
+        let (name, value) = gate.split_once('=').unwrap_or((gate, ""));
+        let (name, value) = (name.trim(), value.trim());
+        if parse_go_bool(value).is_none() {
+            return Some(no_bool(".value", name, value));
+        }
+        let unknown = versions::flag_type("etcd-gate", minor, name).err()?;
+        let what = format!("a feature gate of {}", release(ArgOwner::Etcd, minor));
+        Some(refusal(".value", name, &what, ArgOwner::Etcd, unknown))
+    });
+    faults.collect()
 }
 
 fn gates_of_a_list(minor: u32, value: &str) -> Vec<Fault> {
@@ -298,11 +295,14 @@ fn unknown_apis(minor: u32, value: &str) -> Vec<Fault> {
         let unknown = versions::flag_type("api", minor, api).err()?;
         let what = format!("an API of {}", release(ArgOwner::ApiServer, minor));
         let fault = refusal(".value", api, &what, ArgOwner::ApiServer, unknown);
-        // Only API servers that have the API can delete its objects. An API with advice has none of its own.
-        let dropped_after = unknown.dropped_after.filter(|_| unknown.advice.is_none());
-        Some(match dropped_after {
-            Some(_) => fault.with_fix(&format!("delete its objects first, then {}", fix(unknown))),
-            None => fault,
+        // Only API servers that have the API can delete its objects.
+        let has_objects = unknown.dropped_after.is_some_and(|last| {
+            let mut dropped = versions::dropped_resources(last + 1).iter();
+            dropped.any(|[_, version, group]| api.split_once('/') == Some((*group, *version)))
+        });
+        Some(match has_objects {
+            true => fault.with_fix(&format!("delete its objects first, then {}", fix(unknown))),
+            false => fault,
         })
     });
     faults.collect()

@@ -8,12 +8,15 @@ use serde_json::{Map, Value, json};
 
 use super::ManifestError;
 use super::args::{BaseArgs, command_args};
+use super::faults::Fault;
 use super::forbidden::parse_go_bool;
 use super::patches::patched_configuration;
-use crate::crd::Arg;
+use super::setting_rules::kubelet_faults;
+use super::settings::{Settings, overrides};
+use crate::crd::{Arg, PatchTarget};
 use crate::domain::{ControlPlane, EtcdCluster, Machine, Patch, Profile, Worker};
 use crate::machine::STATIC_PODS;
-use crate::versions::{ArgumentOrder, supported_minors};
+use crate::versions::{ArgumentOrder, release, supported_minors};
 
 /// Name of the serving certificate and key that Seedbed issues for control-plane kubelets, in the certificates directory.
 pub(super) const SERVING_CERTIFICATE: &str = "kubelet";
@@ -24,7 +27,7 @@ pub const LOCAL_CRI_SOCKET: &str = "NodeLocalCRISocket";
 
 /// The settings of one kubelet, on any kind of machine.
 #[derive(Clone, Copy)]
-pub(super) struct Host<'a> {
+pub(crate) struct Host<'a> {
     /// `None`: the operating system's hostname is the Node's name.
     name: Option<&'a str>,
     hostname: Option<&'a str>,
@@ -36,6 +39,13 @@ pub(super) struct Host<'a> {
     patches: &'a [Arc<Patch>],
     /// It starts static pods of Seedbed, and nobody approves its requests for serving certificates.
     pub(super) is_control_plane: bool,
+}
+
+impl Host<'_> {
+    fn is_patched(&self) -> bool {
+        let mut targets = self.patches.iter().map(|patch| patch.target);
+        targets.any(|target| target == PatchTarget::KubeletConfiguration)
+    }
 }
 
 impl<'a> From<&'a Machine> for Host<'a> {
@@ -98,11 +108,75 @@ pub(super) fn machine_configuration(
     }
     let minors = [control_plane.version.minor];
     let mut patched = patched_configuration(config, host.patches, &minors, host.is_control_plane)?;
+    if host.is_patched() {
+        check_patched(control_plane, host, &patched)?;
+    }
     if !control_plane.is_gate_off(LOCAL_CRI_SOCKET) {
         // kubeadm applies the instance configuration after the user's patches.
         patched["containerRuntimeEndpoint"] = host.cri_socket.into();
     }
     Ok(patched)
+}
+
+/// Checks a configuration that patches have changed. `resolve` has checked the others, by [`unpatched_faults`].
+fn check_patched(
+    control_plane: &ControlPlane,
+    host: Host<'_>,
+    file: &Value,
+) -> Result<(), ManifestError> {
+    let order = release(control_plane.version)?.argument_order;
+    let shared = overrides(&control_plane.kubelet.extra_args, order);
+    let own = overrides(host.extra_args, order);
+    let faults = kubelet_faults(&Settings {
+        file,
+        overrides: &[&shared, &own],
+    });
+    match faults.first() {
+        None => Ok(()),
+        Some(fault) => Err(ManifestError::KubeletSettings {
+            fault: fault.to_string(),
+        }),
+    }
+}
+
+/// The faults of the first of these machines whose kubelet does not start, each with its path below `spec`. Machines whose
+/// kubelet has patches are left out: a patch may repair a fault, and is applied only when they are rendered.
+pub(crate) fn unpatched_faults<'a, M: Into<Host<'a>>>(
+    control_plane: &ControlPlane,
+    machines: impl IntoIterator<Item = M>,
+) -> Vec<Fault> {
+    let Ok(order) = release(control_plane.version).map(|release| release.argument_order) else {
+        // That is reported elsewhere.
+        return Vec::new();
+    };
+    // No rule depends on what Seedbed adds to the user's fields.
+    let file: Value = control_plane.kubelet.config.clone().into_iter().collect();
+    let shared = overrides(&control_plane.kubelet.extra_args, order);
+    let of_all = kubelet_faults(&Settings {
+        file: &file,
+        overrides: &[&shared],
+    });
+    for machine in machines {
+        let host: Host<'a> = machine.into();
+        let own = overrides(host.extra_args, order);
+        if host.is_patched() || (own.is_empty() && of_all.is_empty()) {
+            continue;
+        }
+        let mut faults = kubelet_faults(&Settings {
+            file: &file,
+            overrides: &[&shared, &own],
+        });
+        for fault in &mut faults {
+            fault.part = match host.name {
+                Some(name) if !of_all.contains(fault) => format!(".machines[{name}]"),
+                _ => ".kubelet".to_owned(),
+            };
+        }
+        if !faults.is_empty() {
+            return faults;
+        }
+    }
+    Vec::new()
 }
 
 /// Whether the kubelet of this control-plane machine signs its own serving certificate, which nobody can verify.

@@ -8,6 +8,7 @@
 mod agent;
 pub mod api_server_files;
 mod apiserver;
+mod arg_needs;
 mod args;
 mod controller_manager;
 mod env_source;
@@ -16,6 +17,7 @@ mod etcd;
 mod etcd_machine;
 mod faults;
 mod files;
+mod flag_texts;
 mod flag_values;
 mod forbidden;
 mod known_flags;
@@ -27,12 +29,15 @@ mod patches;
 mod place;
 mod pod;
 mod scheduler;
+mod setting_rules;
+mod settings;
 mod volumes;
 mod worker;
 
 pub use agent::AgentCredentials;
 pub use apiserver::api_server_settings;
 pub(crate) use apiserver::{pod_ranges, service_ranges};
+pub(crate) use arg_needs::{read_by, unconfigured_plugin};
 pub use controller_manager::{controller_manager_signs, signing_argument};
 pub(crate) use env_source::env_source_faults;
 pub use error::ManifestError;
@@ -48,12 +53,13 @@ pub use kubeconfig::{
     cluster_info, kubeconfig,
 };
 pub use kubelet::kubelet_configuration;
-pub(crate) use kubelet::{LOCAL_CRI_SOCKET, dns_address, overlay, signs_itself};
+pub(crate) use kubelet::{LOCAL_CRI_SOCKET, dns_address, overlay, signs_itself, unpatched_faults};
 pub(crate) use mounted::{can_write, member_sees, missing_file, sees};
 pub(crate) use patches::canonical_quantity;
 pub use patches::{MERGE_KEYS, MergeKeys, patched_daemon_set, patched_deployment, strategic_merge};
 pub use place::scheduler_folder;
 pub use pod::{merge_envs, normal_env};
+pub(crate) use setting_rules::kube_proxy_faults;
 pub(crate) use volumes::CA_CERTIFICATES;
 pub use worker::worker_files;
 

@@ -2,7 +2,7 @@
 
 use super::volumes::Volumes;
 use super::{ArgOwner, apiserver, controller_manager, etcd, scheduler};
-use crate::domain::{ControlPlane, EtcdMembers, Machine};
+use crate::domain::{ControlPlane, EtcdMembers, Machine, PatchChange};
 
 /// Whether `path` in the container of a control-plane component may be a file of this machine.
 pub(crate) fn sees(
@@ -76,8 +76,11 @@ pub(crate) fn member_sees(
     is_patched(machine, ArgOwner::Etcd) || etcd::volumes(members, certificates_dir).has(path)
 }
 
-/// Whether there are patches for the component's manifest, which may mount anything.
+/// Whether patches may change the component's arguments or mounts. These are then checked once the patches are applied.
 fn is_patched(machine: &Machine, component: ArgOwner) -> bool {
-    let mut patches = machine.patches.iter();
-    patches.any(|patch| patch.target == component.patch_target())
+    let patches = machine.patches.iter();
+    let mut own = patches.filter(|patch| patch.target == component.patch_target());
+    own.any(|patch| {
+        matches!(patch.change, PatchChange::Json(_)) || patch.change.sets("/spec/containers")
+    })
 }

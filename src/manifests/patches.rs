@@ -1,12 +1,15 @@
 //! Patches, applied as kubeadm applies them: last, and in order.
 //!
-//! `strategic` merges. `pod_spec` checks the patched pod. `static_pod` and `addon` refuse changes that patches must not make.
+//! `strategic` merges. `pod_spec`, `validation` and `command_line` check that the patched pod runs.
+//! `static_pod` and `addon` refuse changes that patches must not make.
 
 mod addon;
+mod command_line;
 mod pod_spec;
 mod quantity;
 mod static_pod;
 mod strategic;
+mod validation;
 
 use std::sync::Arc;
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use k8s_openapi::api::core::v1::{HostPathVolumeSource, Volume, VolumeMount};
+use k8s_openapi::api::core::v1::{Container, HostPathVolumeSource, Volume, VolumeMount};
 
 use crate::crd::HostPathMount;
 
@@ -28,6 +28,23 @@ struct Mount {
 pub(super) struct Volumes(BTreeMap<String, Mount>);
 
 impl Volumes {
+    /// What a container mounts, to look up paths in it. Its volumes may be of any kind, so they have no host path.
+    pub(super) fn of(container: &Container) -> Self {
+        let mut volumes = Self::default();
+        for mount in container.volume_mounts.iter().flatten() {
+            // The kubelet takes a relative path to start at the root.
+            let path = format!("/{}", mount.mount_path.trim_start_matches('/'));
+            let mount = Mount {
+                host_path: String::new(),
+                mount_path: path.clone(),
+                read_only: mount.read_only == Some(true),
+                path_type: "",
+            };
+            volumes.0.insert(path, mount);
+        }
+        volumes
+    }
+
     /// Mounts a folder of the node at the same path in the container, and creates it if it is missing.
     pub(super) fn folder(mut self, name: &str, path: &str, read_only: bool) -> Self {
         self.insert(name.to_owned(), path, read_only, "DirectoryOrCreate");

@@ -24,7 +24,7 @@ pub struct History {
     pub(super) lists_differed: bool,
     pub(super) leader: Option<MemberId>,
     /// The last change, until the pause after it is over.
-    pub(super) change: Option<Change>,
+    pub(super) change: Option<MemberChange>,
     /// Since when the number of voters has been even.
     pub(super) even_since: Option<Timestamp>,
     /// The newest revision of the store, by linearizable reads.
@@ -39,7 +39,7 @@ pub struct History {
 
 /// A change that a pause follows (I20).
 #[derive(Clone, Debug)]
-pub(super) struct Change {
+pub(super) struct MemberChange {
     pub what: String,
     pub until: Timestamp,
     /// Rounds with a list of members that still have to follow.

@@ -10,7 +10,7 @@ use jiff::{SignedDuration, Timestamp};
 use sha2::{Digest, Sha256};
 
 use super::problem::{Defect, PkiProblem};
-use super::state::Stored;
+use super::state::StoredPair;
 use super::{CertSpec, Certificate, authority};
 
 /// The successor of a certificate that somebody else signs is requested this long before it expires, at the earliest.
@@ -61,7 +61,7 @@ pub enum Verdict {
 /// exists or has yet to be issued. For `founded`, see [`super::plan::plan`].
 pub fn leaf_verdict(
     ca_secret: &str,
-    stored: Option<&Result<Stored, PkiProblem>>,
+    stored: Option<&Result<StoredPair, PkiProblem>>,
     spec: &CertSpec,
     ca_stored: bool,
     founded: bool,
@@ -193,7 +193,7 @@ mod tests {
         let mut spec = inventory::cluster_admin();
         let pair = issue::issue_leaf(&spec, &ca, algorithm, year, now).unwrap();
         let mut bundle = Certificate::bundle(pair.certificate_pem.as_bytes()).unwrap();
-        let mut stored = Stored {
+        let mut stored = StoredPair {
             certificate: bundle.remove(0),
             pair,
             signers: vec![spec.signer],
@@ -201,7 +201,7 @@ mod tests {
             key: "apiserver-etcd-client.crt".to_owned(),
         };
         spec.subject.common_name.push_str(":uid");
-        let verdict = |stored: &Stored| {
+        let verdict = |stored: &StoredPair| {
             let stored = Ok(stored.clone());
             leaf_verdict("prod-etcd", Some(&stored), &spec, true, true, now)
         };

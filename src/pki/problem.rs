@@ -21,7 +21,7 @@ pub struct PkiProblem {
 pub enum Defect {
     /// A Secret is missing that must never be created again: a CA's, or the service-account keys.
     #[error(
-        "the Secret is missing, but machines run with what it held, so it is never made anew; \
+        "the Secret is missing, but machines run with what it held, so it is never regenerated; \
          restore it from a backup"
     )]
     Lost,
@@ -145,7 +145,7 @@ pub enum Defect {
     /// Another CA has signed the certificate; holds the Secret of the one that should have.
     #[error(
         "the certificate was not signed by the CA in Secret {0}; restore that CA, or delete this \
-         key to have the certificate issued anew"
+         key to have the certificate reissued"
     )]
     OtherCa(String),
 }

@@ -82,7 +82,7 @@ pub fn ca(control_plane: &str, ca: Ca) -> String {
 }
 
 /// Secret with the requests that somebody else has to sign with a CA: `<cp>-ca-csr`,
-/// `<cp>-etcd-csr`, `<cp>-proxy-csr`. The signed certificates belong into the CA's own Secret.
+/// `<cp>-etcd-csr`, `<cp>-proxy-csr`. The signed certificates belong in the CA's own Secret.
 pub fn requests(control_plane: &str, of: Ca) -> String {
     format!("{}-csr", ca(control_plane, of))
 }

@@ -70,7 +70,7 @@ pub struct Secrets {
 
 /// A key pair with its parsed certificate.
 #[derive(Clone)]
-pub struct Stored {
+pub struct StoredPair {
     /// The certificate and its private key, as stored.
     pub pair: KeyPair,
     /// The first certificate of the pair, parsed.
@@ -96,11 +96,11 @@ pub struct PkiState {
     /// The keys for encryption in etcd, or what is wrong with them.
     pub encryption: Option<Result<EncryptionKeys, PkiProblem>>,
     /// The leaves of each machine, or what is wrong with them.
-    pub leaves: BTreeMap<NodeName, BTreeMap<Leaf, Result<Stored, PkiProblem>>>,
+    pub leaves: BTreeMap<NodeName, BTreeMap<Leaf, Result<StoredPair, PkiProblem>>>,
     /// The latest request for each leaf that somebody else signs.
     pub(super) requests: BTreeMap<NodeName, BTreeMap<Leaf, SigningRequest>>,
     /// The client pair in the administrators' kubeconfig.
-    pub cluster_admin: Option<Result<Stored, PkiProblem>>,
+    pub cluster_admin: Option<Result<StoredPair, PkiProblem>>,
 }
 
 impl PkiState {
@@ -175,7 +175,7 @@ impl PkiState {
     }
 
     /// A sound leaf; those of the operator are under [`NodeName::operator`].
-    pub fn leaf(&self, machine: &NodeName, leaf: Leaf) -> Option<&Stored> {
+    pub fn leaf(&self, machine: &NodeName, leaf: Leaf) -> Option<&StoredPair> {
         self.leaves.get(machine)?.get(&leaf)?.as_ref().ok()
     }
 
@@ -245,13 +245,13 @@ impl PkiState {
 
     /// Whether `holder` uses a leaf. If the key of the CA is stored, the operator signs for itself,
     /// and ignores what somebody else has signed before.
-    fn is_used(&self, holder: &NodeName, stored: &Stored) -> bool {
+    fn is_used(&self, holder: &NodeName, stored: &StoredPair) -> bool {
         let mut signers = stored.signers.iter();
         *holder != NodeName::operator() || signers.any(|ca| self.external(*ca).is_some())
     }
 }
 
-impl Stored {
+impl StoredPair {
     fn with_signers(
         self,
         cas: &BTreeMap<Ca, Result<StoredCa, PkiProblem>>,
@@ -312,7 +312,7 @@ fn stored_leaves(
     data: &SecretData,
     cas: &BTreeMap<Ca, Result<StoredCa, PkiProblem>>,
     fresh: &[FreshLeaf],
-) -> BTreeMap<Leaf, Result<Stored, PkiProblem>> {
+) -> BTreeMap<Leaf, Result<StoredPair, PkiProblem>> {
     Leaf::ALL
         .into_iter()
         .filter_map(|leaf| {
@@ -363,9 +363,9 @@ impl fmt::Debug for Secrets {
     }
 }
 
-impl fmt::Debug for Stored {
+impl fmt::Debug for StoredPair {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Stored")
+        f.debug_struct("StoredPair")
             .field("certificate", &self.certificate)
             .finish_non_exhaustive()
     }

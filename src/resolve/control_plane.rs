@@ -105,8 +105,10 @@ fn resolve_for(
     let mut resolved = control_plane(&mut checker, object, inputs, &mut versions);
     if let Some(control_plane) = &mut resolved {
         profile::complete(control_plane);
+        profile::check(&mut checker, control_plane);
         arguments::check(&mut checker, control_plane);
         fields::finds_static_pods(&mut checker, &control_plane.kubelet);
+        components::check_settings(&mut checker, control_plane);
         patches::check(&mut checker, control_plane);
     }
     let rollout = rollout::rollout(&mut checker, &object.spec);

@@ -6,7 +6,7 @@ use kube::ResourceExt;
 
 use crate::crd::{self, Arg, CaKeysOnNodes, EtcdClusterSpec, EtcdSource, RolloutStrategy};
 use crate::domain::{EtcdCluster, Machine, Problem, Rollout, show};
-use crate::manifests::ArgOwner;
+use crate::manifests::{ArgOwner, parse_go_bool};
 use crate::objects::ledger;
 use crate::resolve::fields;
 use crate::resolve::fields::{Checker, ContentRef, Inherited, ReferencedData, content_references};
@@ -34,6 +34,8 @@ pub fn resolve(
         let args = (ArgOwner::Etcd, &members.extra_args[..]);
         fields::listening(&mut checker, "spec", args, machines.clone(), false);
         fields::named_files_of_members(&mut checker, "spec", members, folder, machines);
+        fields::apart_from_data(&mut checker, folder, members);
+        knows_users(&mut checker, &members.extra_args);
     }
     let (cluster, _) = checker.conclude(resolved)?;
     Ok(follow(cluster, object))
@@ -97,6 +99,17 @@ fn cluster(
         os_preparation: config.os_preparation,
         size_budget_bytes: config.size_budget_bytes,
     })
+}
+
+/// Checks that members take a client's certificate for its user. They demand a certificate either way, because they have a
+/// `trusted-ca-file`, so stacked members, which have no users, work without this flag.
+fn knows_users(checker: &mut Checker, args: &[Arg]) {
+    let last = args.iter().rposition(|arg| arg.name == "client-cert-auth");
+    if let Some(index) = last.filter(|index| parse_go_bool(&args[*index].value) == Some(false)) {
+        let message = "client-cert-auth is false, with which etcd does not know its users by their certificates, and \
+                       refuses API servers and Seedbed once a ControlPlane uses it; remove it";
+        checker.invalid(format!("spec.extraArgs[{index}]"), message);
+    }
 }
 
 /// Has etcd compact itself every five minutes, as API servers otherwise do. Those that share an etcd leave compaction to it.

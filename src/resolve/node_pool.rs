@@ -13,6 +13,7 @@ pub use workers::is_control_plane;
 
 use crate::crd;
 use crate::domain::{self, ControlPlane, Problem, show};
+use crate::manifests::{ArgOwner, parse_go_bool, unpatched_faults};
 use crate::objects::names;
 use crate::resolve::fields::{Checker, ContentRef, ReferencedData, content_references};
 use crate::resolve::{control_plane, fields};
@@ -48,7 +49,21 @@ pub fn resolve(
 ) -> Result<domain::NodePool, Vec<Problem>> {
     let mut checker = Checker::default();
     let resolved = node_pool(&mut checker, object, inputs);
+    if let Some(pool) = &resolved {
+        check_kubelets(&mut checker, pool);
+    }
     Ok(checker.conclude(resolved)?.0)
+}
+
+/// Checks that kubelets start with the settings of the control plane, the pool and their machine together.
+fn check_kubelets(checker: &mut Checker, pool: &domain::NodePool) {
+    let workers = match &pool.workers {
+        domain::Workers::Listed(workers) => workers.as_slice(),
+        domain::Workers::Open { worker, .. } => std::slice::from_ref(worker),
+    };
+    for fault in unpatched_faults(&pool.cluster, workers) {
+        checker.invalid(format!("spec{}", fault.part), fault.to_string());
+    }
 }
 
 fn node_pool(
@@ -129,6 +144,7 @@ fn cluster(
         checker.missing(path, message);
         return None;
     };
+    accepts_tokens(checker, object, found);
     // The pool needs neither the control plane's files and commands nor its etcd, so what they refer to need not be read.
     let mut found = found.clone();
     found.spec.machine_config = None;
@@ -137,6 +153,11 @@ fn cluster(
     if let Some(api_server) = &mut found.spec.api_server {
         api_server.extra_args = None;
         api_server.extra_volumes = None;
+    }
+    // The same goes for the keys that controller managers sign with.
+    let manager = found.spec.controller_manager.as_mut();
+    if let Some(args) = manager.and_then(|manager| manager.extra_args.as_mut()) {
+        args.retain(|arg| !arg.value.ends_with("/ca.key"));
     }
     match control_plane::resolve(&found, &control_plane::Inputs::default()) {
         Ok(resolved) => Some((resolved.control_plane, control_plane::known_version(&found))),
@@ -150,6 +171,26 @@ fn cluster(
             checker.missing(path, message);
             None
         }
+    }
+}
+
+/// Checks that API servers accept the tokens that workers join with. A pool that has Nodes goes on looking after them.
+fn accepts_tokens(checker: &mut Checker, pool: &crd::NodePool, control_plane: &crd::ControlPlane) {
+    const FLAG: &str = "enable-bootstrap-token-auth";
+    let api_server = control_plane.spec.api_server.iter();
+    let mut args = api_server.flat_map(|settings| settings.extra_args.iter().flatten());
+    let last = args.rfind(|arg| ArgOwner::ApiServer.flag_name(&arg.name) == FLAG);
+    let is_off = last.and_then(|arg| parse_go_bool(&arg.value)) == Some(false);
+    let joined = pool
+        .status
+        .as_ref()
+        .and_then(|status| status.joined_replicas);
+    if is_off && joined.unwrap_or_default() == 0 {
+        let message = format!(
+            "ControlPlane {} has {FLAG}=false, so no worker can join; remove that from its spec.apiServer.extraArgs",
+            show(&pool.spec.control_plane_ref.name)
+        );
+        checker.missing("spec.controlPlaneRef.name", message);
     }
 }
 

@@ -34,7 +34,7 @@ pub enum HealthError {
         #[source]
         source: std::io::Error,
     },
-    /// Accepting connections failed for good.
+    /// Accepting connections failed permanently.
     #[error("serving the health endpoints failed")]
     Serve(#[source] std::io::Error),
 }

@@ -124,7 +124,7 @@ impl Inner {
         );
         registry.register(
             "served_cert_not_after_seconds",
-            "Unix time at which the first certificate expires that a machine serves, by kind of its owner and by who serves it",
+            "Unix time at which the first serving certificate of a machine expires, by kind of its owner and by server",
             self.served_cert_not_after.gauge.clone(),
         );
         registry.register(

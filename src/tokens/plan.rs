@@ -11,14 +11,14 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 
 use super::format::{Live, Token};
-use super::stored::{Retired, SHARED, Stored, TokenSlot};
+use super::stored::{PoolTokens, Retired, SHARED, TokenSlot};
 use crate::domain::whole_seconds;
 
 /// Input of a plan.
 #[derive(Clone, Copy, Debug)]
 pub struct Facts<'a> {
     /// The seed's record of the tokens.
-    pub stored: &'a Stored,
+    pub stored: &'a PoolTokens,
     /// State of these tokens in the workload cluster, by ID.
     pub live: &'a BTreeMap<String, Live>,
     /// Slots that need a token: machines that have not joined, or [`SHARED`].
@@ -43,7 +43,7 @@ pub struct Steps {
     /// IDs of the tokens to delete from the workload cluster.
     pub revoke: Vec<String>,
     /// The record without the tokens that are gone; `None` if there is nothing to drop.
-    pub forget: Option<Stored>,
+    pub forget: Option<PoolTokens>,
 }
 
 /// What happens to a slot's current token.
@@ -79,7 +79,7 @@ pub fn plan(facts: &Facts<'_>) -> Steps {
             steps.renew.insert(name.clone(), renewal);
         }
     }
-    let mut kept = Stored::default();
+    let mut kept = PoolTokens::default();
     for (name, slot) in &facts.stored.0 {
         let needed = facts.needed.contains(name);
         if needed {
@@ -114,7 +114,7 @@ pub fn plan(facts: &Facts<'_>) -> Steps {
 }
 
 /// Puts a new token into a slot, as [`Steps::renew`] says.
-pub fn renew(stored: &mut Stored, name: &str, renewal: Renewal, token: Token, now: Timestamp) {
+pub fn renew(stored: &mut PoolTokens, name: &str, renewal: Renewal, token: Token, now: Timestamp) {
     let Some(slot) = stored.0.get_mut(name) else {
         stored.0.insert(name.to_owned(), TokenSlot::new(token));
         return;

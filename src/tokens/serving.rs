@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 
 use super::refusal::Refusal;
-use super::request::{AUTHENTICATED, NODE_USER, NODES, Request, content, usages};
-use crate::domain::{Cidr, is_of_a_machine};
+use super::request::{AUTHENTICATED, Content, NODE_USER, NODES, Request, content, usages};
+use crate::domain::{Cidr, ControlPlane, is_of_a_machine};
 
 /// Signer of kubelets' serving certificates.
 pub const SERVING_SIGNER: &str = "kubernetes.io/kubelet-serving";
@@ -53,6 +53,31 @@ pub struct Reserved<'a> {
 pub type Holder<'a> = Option<&'a str>;
 
 impl<'a> Reserved<'a> {
+    /// What the spec of a control plane gives to its machines, its API servers, services and pods.
+    pub fn of(cluster: &ControlPlane) -> Self {
+        let mut reserved = Self {
+            ranges: [&cluster.service_cidrs[..], &cluster.pod_cidrs[..]].concat(),
+            dns_domain: cluster.dns_domain.clone(),
+            ..Self::default()
+        };
+        for machine in cluster.machines.iter().chain(&cluster.spares) {
+            reserved.add_name(machine.name.as_str(), None);
+            if let Some(hostname) = &machine.hostname {
+                reserved.add_name(hostname, None);
+            }
+            reserved.add_address(machine.address, None);
+        }
+        let endpoint = cluster.public_endpoint();
+        let host = endpoint.iter().map(|endpoint| &endpoint.host);
+        for name in cluster.api_server.cert_sans.iter().chain(host) {
+            reserved.add_name(name, None);
+            if let Ok(address) = name.parse() {
+                reserved.add_address(address, None);
+            }
+        }
+        reserved
+    }
+
     /// Reserves a name for `holder`. If two claim it, neither gets it.
     pub fn add_name(&mut self, name: &str, holder: Holder<'a>) {
         reserve(&mut self.names, name.to_ascii_lowercase(), holder);
@@ -69,6 +94,19 @@ impl<'a> Reserved<'a> {
         let parent = node.split_once('.').map(|(_, parent)| parent);
         parent.is_some_and(|parent| self.names.contains_key(&format!("*.{parent}")))
             || ec2_address(node).is_some_and(|address| self.has_address(&address, node))
+    }
+
+    /// Refuses a request with a name or an address that belongs to anyone but this Node.
+    pub(super) fn check(&self, content: &Content, node: &str) -> Result<(), Refusal> {
+        let others_name = |name: &String| self.has_name(name, node);
+        if content.dns_names.iter().any(others_name) {
+            return Err(Refusal::ReservedName);
+        }
+        let others_address = |address: &IpAddr| self.has_address(address, node);
+        if content.addresses.iter().any(others_address) {
+            return Err(Refusal::ReservedAddress);
+        }
+        Ok(())
     }
 
     /// Whether a name belongs to anyone but this Node.
@@ -144,14 +182,8 @@ pub fn judge(request: &Request, node: &KnownNode, reserved: &Reserved<'_>) -> Re
     if content.other_extensions {
         return Err(Refusal::Extensions);
     }
-    let others_name = |name: &String| reserved.has_name(name, &node.name);
-    if content.dns_names.iter().any(others_name) {
-        return Err(Refusal::ReservedName);
-    }
+    reserved.check(&content, &node.name)?;
     let others_address = |address: &IpAddr| reserved.has_address(address, &node.name);
-    if content.addresses.iter().any(others_address) {
-        return Err(Refusal::ReservedAddress);
-    }
     let own_address = |address: &IpAddr| node.addresses.contains(address);
     let own_name = |name: &String| {
         let address = ec2_address(name).filter(|address| !others_address(address));

@@ -2,7 +2,8 @@
 //!
 //! Otherwise kube-controller-manager signs them (`pkg/controller/certificates/signer`). The rules
 //! are the same: the request must be approved and ask only for what a kubelet may have. In
-//! addition, a kubelet's own request must be for its own name.
+//! addition, a kubelet's own request must be for its own name, and nobody gets what the
+//! approver keeps for the control plane, whoever has approved the request.
 
 use std::time::Duration;
 
@@ -10,13 +11,28 @@ use k8s_openapi::api::certificates::v1::CertificateSigningRequest;
 
 use super::refusal::Refusal;
 use super::request::{CLIENT_SIGNER, NODE_USER, NODES, Request, content, usages};
-use super::serving::SERVING_SIGNER;
+use super::serving::{Reserved, SERVING_SIGNER, asking_node};
+use crate::domain::ControlPlane;
 use crate::pki::{Ca, CertSpec, Certification, Subject, Usage};
 
 /// Validity of certificates if `--cluster-signing-duration` is not set, as in profile `Kubeadm`.
 pub const SIGNING_DURATION: Duration = Duration::from_secs(365 * 24 * 3600);
 /// Shortest validity, even if a request asks for less.
 const SHORTEST: Duration = Duration::from_secs(10 * 60);
+
+/// Names and addresses that the signer refuses. Unlike the approver of node pools, it also serves the kubelets of control-plane
+/// machines, which may have their own.
+pub fn reserved(control_plane: &ControlPlane) -> Reserved<'_> {
+    let mut reserved = Reserved::of(control_plane);
+    for machine in &control_plane.machines {
+        let node = machine.name.as_str();
+        for name in machine.hostname.as_deref().into_iter().chain([node]) {
+            reserved.names.insert(name.to_ascii_lowercase(), Some(node));
+        }
+        reserved.addresses.insert(machine.address, Some(node));
+    }
+    reserved
+}
 
 /// An approved request for a kubelet's certificate that has not been issued yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,7 +68,11 @@ impl Approved {
     ///
     /// # Errors
     /// The first thing in the request that no kubelet may ask for.
-    pub fn certification(&self, longest: Duration) -> Result<Certification, Refusal> {
+    pub fn certification(
+        &self,
+        longest: Duration,
+        reserved: &Reserved<'_>,
+    ) -> Result<Certification, Refusal> {
         let request = &self.request;
         let is_client = request.signer == CLIENT_SIGNER;
         let (usage, asked) = match is_client {
@@ -74,6 +94,12 @@ impl Approved {
         if !is_client && content.dns_names.is_empty() && content.addresses.is_empty() {
             return Err(Refusal::UnknownAddress);
         }
+        // A wildcard may stand for a reserved name.
+        if content.dns_names.iter().any(|name| name.contains('*')) {
+            return Err(Refusal::ReservedName);
+        }
+        // Anybody can write the name of a control-plane machine into the subject, so go by who asks.
+        reserved.check(&content, asking_node(request).unwrap_or_default())?;
         let validity = self.validity.unwrap_or(longest);
         Ok(Certification {
             spec: CertSpec {

@@ -14,7 +14,7 @@ pub const SHARED: &str = "*";
 
 /// The tokens of one pool, by slot: a machine's name, or [`SHARED`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Stored(pub BTreeMap<String, TokenSlot>);
+pub struct PoolTokens(pub BTreeMap<String, TokenSlot>);
 
 /// The record of one slot.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,8 +80,8 @@ impl TokenSlot {
     }
 }
 
-impl Stored {
-    /// Reads what [`Stored::write`] wrote. The error never repeats the text.
+impl PoolTokens {
+    /// Reads what [`PoolTokens::write`] wrote. The error never repeats the text.
     pub fn read(bytes: &[u8]) -> Result<Self, StoredError> {
         let written: BTreeMap<String, Written> =
             serde_json::from_slice(bytes).map_err(|_| StoredError)?;
@@ -148,7 +148,9 @@ impl Stored {
 
 /// The Secret does not contain a valid record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("does not hold the tokens as Seedbed writes them; delete it, and all tokens are made anew")]
+#[error(
+    "does not hold the tokens as Seedbed writes them; delete it, and all tokens are regenerated"
+)]
 pub struct StoredError;
 
 #[derive(Deserialize, Serialize)]
@@ -181,13 +183,13 @@ mod tests {
             token: token("bbbbbb"),
             until: Timestamp::UNIX_EPOCH,
         });
-        let stored = Stored(BTreeMap::from([("w-1".to_owned(), slot)]));
+        let stored = PoolTokens(BTreeMap::from([("w-1".to_owned(), slot)]));
         let text = stored.write().unwrap();
-        assert_eq!(Stored::read(&text), Ok(stored.clone()));
+        assert_eq!(PoolTokens::read(&text), Ok(stored.clone()));
         assert!(!format!("{stored:?}").contains("0123456789abcdef"));
         assert_eq!(stored.slot_of("bbbbbb").unwrap().0, "w-1");
         for wrong in [&b"{"[..], b"[]", br#"{"a":{"token":"short"}}"#] {
-            assert_eq!(Stored::read(wrong), Err(StoredError));
+            assert_eq!(PoolTokens::read(wrong), Err(StoredError));
         }
     }
 }

@@ -118,6 +118,12 @@ fn compare(field: String, expected: &Value, given: &Value, found: &mut Vec<Misfi
     }
 }
 
+/// The least and the greatest number that a field takes; `None`: all of its type.
+pub(crate) fn field_range(field: &str) -> Option<(i64, i64)> {
+    let own = RANGES.iter().find(|(fields, ..)| fields.contains(&field));
+    own.map(|(_, least, most)| (*least, *most))
+}
+
 /// The message for a whole number that its field does not take.
 fn out_of_range(field: &str, expected: &Value, given: &Value) -> Option<String> {
     let of_type = match expected.as_str()? {
@@ -125,8 +131,7 @@ fn out_of_range(field: &str, expected: &Value, given: &Value) -> Option<String> 
         "int64" => (i64::MIN, i64::MAX),
         _ => return None,
     };
-    let own = RANGES.iter().find(|(fields, ..)| fields.contains(&field));
-    let (least, most) = own.map_or(of_type, |(_, least, most)| (*least, *most));
+    let (least, most) = field_range(field).unwrap_or(of_type);
     // Through text: a cast would turn 1e30 into the greatest number that fits.
     let written = format!("{:.0}", given.as_f64()?);
     let number = given.as_i64().or_else(|| written.parse().ok());

@@ -22,7 +22,7 @@ mod v1_35;
 mod v1_36;
 mod v1_37;
 
-pub(crate) use configuration_types::misfits;
+pub(crate) use configuration_types::{field_range, misfits};
 pub use etcd::{etcd_keeps_users_apart, etcd_minor, etcd_release, etcd_upgrade_fault};
 pub use flags::{UnknownFlag, flag_type, gate_lock, kubeadm_gate_lock, lacking_gates};
 pub use images::{

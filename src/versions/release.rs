@@ -39,7 +39,7 @@ pub enum ArgumentOrder {
 /// A minor release, with the patch releases that changed something.
 pub(super) struct Minor {
     pub minor: u32,
-    /// The newest patch release that this table is known to hold for. The tests run the kubeadm of one release per minor.
+    /// The newest patch release that this table is known to hold for. The tests run a kubeadm of each minor.
     pub newest_patch: u32,
     /// Resources that API servers of the minor release before may serve, and those of this one do not: plural name, version and
     /// group of each.

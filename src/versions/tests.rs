@@ -52,6 +52,11 @@ fn a_newer_patch_counts_as_the_newest_that_is_known() {
     assert_eq!(known, version("v1.37.3"));
     assert_eq!(release(version("v1.37.4")), release(known));
     assert_eq!(newest_known(version("v1.38.0")), None);
+    for minor in supported_minors() {
+        let later = version(&format!("v1.{minor}.99"));
+        let known = newest_known(later).unwrap();
+        assert_eq!(release(later), release(known), "{known}");
+    }
 }
 
 #[test]

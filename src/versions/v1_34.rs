@@ -32,7 +32,7 @@ const EIGHTH: Release = Release {
 
 pub(super) const MINOR: Minor = Minor {
     minor: 34,
-    newest_patch: 4,
+    newest_patch: 12,
     dropped_resources: &[],
     patches: &[(0, FIRST), (2, SECOND), (4, FOURTH), (8, EIGHTH)],
 };

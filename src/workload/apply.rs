@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::FIELD_MANAGER;
 use super::client::CALL_DEADLINE;
-use super::config_maps::is_kept;
+use super::config_maps::{is_kept, keep_without_hash};
 use super::desired::{Desired, Stage};
 use super::difference::{difference, has_left_over};
 use super::pages::Weighed;
@@ -34,21 +34,21 @@ pub struct Applied {
     /// Everything is in the workload cluster as desired.
     pub in_place: bool,
     /// Objects that could not be brought in place.
-    pub problems: Vec<Problem>,
+    pub problems: Vec<ApplyProblem>,
     /// An object could not be read in time, which ended the pass.
     is_unanswered: bool,
 }
 
 /// An object that could not be brought in place.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Problem {
+pub struct ApplyProblem {
     /// `ConfigMap kube-system/kubeadm-config`.
     pub object: String,
     /// Error message for people.
     pub message: String,
 }
 
-impl Problem {
+impl ApplyProblem {
     pub(super) fn new(object: String, message: &impl ToString) -> Self {
         Self {
             object,
@@ -73,7 +73,7 @@ impl Applied {
         self.is_unanswered && self.written == 0 && self.problems.len() == 1
     }
 
-    pub(super) fn fail(&mut self, problem: Problem) {
+    pub(super) fn fail(&mut self, problem: ApplyProblem) {
         self.in_place = false;
         self.problems.push(problem);
     }
@@ -121,7 +121,7 @@ pub async fn apply(client: &Client, desired: &[Desired]) -> Applied {
                     applied.objects.push(object.to_string());
                 }
                 Err(error) => {
-                    applied.fail(Problem::new(object.to_string(), &error));
+                    applied.fail(ApplyProblem::new(object.to_string(), &error));
                     if error.is_unreachable() {
                         applied.is_unanswered = matches!(error, ObjectError::Unread(_));
                         return applied;
@@ -195,13 +195,15 @@ pub async fn refused_workload(
 /// fields that an earlier one had and this one leaves out.
 fn with_live_values(desired: &Desired, live: Option<&Value>) -> Value {
     let mut object = desired.object.clone();
-    let live = live.filter(|live| is_kept(&object, live));
+    let Some(live) = live.filter(|live| is_kept(desired, live)) else {
+        return object;
+    };
     for pointer in desired.live_wins {
-        let live = live.and_then(|live| live.pointer(pointer));
-        if let (Some(field), Some(live)) = (object.pointer_mut(pointer), live) {
+        if let (Some(field), Some(live)) = (object.pointer_mut(pointer), live.pointer(pointer)) {
             field.clone_from(live);
         }
     }
+    keep_without_hash(&mut object, live);
     object
 }
 
@@ -293,7 +295,25 @@ mod tests {
         control_plane.kube_proxy.config = [("mode".to_owned(), json!("nftables"))].into();
         let given = of_kube_proxy(&control_plane);
         assert_eq!(with_live_values(&given, Some(&edited)), given.object);
-        let applied = with_live_values(&generated, Some(&given.object));
-        assert_eq!(applied, generated.object, "it was the spec's");
+    }
+
+    #[test]
+    fn a_configuration_without_a_hash_stays_unless_it_was_that_of_the_spec() {
+        let mut control_plane = control_plane(1);
+        let generated = of_kube_proxy(&control_plane);
+        control_plane.kube_proxy.config = [("mode".to_owned(), json!("nftables"))].into();
+        let without_hash = of_kube_proxy(&control_plane).object;
+        let applied = |managers: &[&str]| {
+            let fields = json!({"f:data": {"f:config.conf": {}}});
+            let entry = |manager: &&str| json!({"manager": manager, "fieldsV1": fields});
+            let mut live = without_hash.clone();
+            live["metadata"]["managedFields"] = managers.iter().map(entry).collect();
+            with_live_values(&generated, Some(&live))
+        };
+        assert_eq!(applied(&[FIELD_MANAGER]), generated.object);
+        assert_eq!(applied(&["kubectl-replace"]), without_hash);
+        // Seedbed has applied it since, for another field.
+        assert_eq!(applied(&[FIELD_MANAGER, "kubectl-replace"]), without_hash);
+        assert_eq!(applied(&[]), without_hash);
     }
 }

@@ -4,6 +4,7 @@
 use serde_json::{Map, Value, json};
 use sha2::{Digest as _, Sha256};
 
+use super::FIELD_MANAGER;
 use super::desired::{BuildError, Desired, Stage};
 use super::kubeadm_config::cluster_configuration;
 use crate::crd::Arg;
@@ -81,11 +82,36 @@ pub(super) fn generated(mut config_map: Value, live_wins: &'static [&'static str
     }
 }
 
-/// Whether edits in `live` stay. The configuration of a component belongs to people once it differs from the generated one,
-/// which kubeadm recognizes by the same hash.
-pub(super) fn is_kept(desired: &Value, live: &Value) -> bool {
-    let is_edited = |hash: &str| hash != checksum(live);
-    hash_of_generated(desired).is_none() || hash_of_generated(live).is_some_and(is_edited)
+/// Whether edits in `live` stay. As with kubeadm, the configuration of a component belongs to people if its hash is wrong or
+/// missing (`VerifyConfigMapSignature`).
+pub(super) fn is_kept(desired: &Desired, live: &Value) -> bool {
+    let is_of_the_spec = |field: &&str| is_only_ours(live, field);
+    hash_of_generated(&desired.object).is_none()
+        || match hash_of_generated(live) {
+            Some(hash) => hash != checksum(live),
+            // One that came from the spec has no hash either, and has to go when the spec no longer has it.
+            None => !desired.live_wins.iter().all(is_of_the_spec),
+        }
+}
+
+/// Whether Seedbed alone has written the field at this JSON pointer.
+fn is_only_ours(live: &Value, pointer: &str) -> bool {
+    let field = format!("/fieldsV1{}", pointer.replace('/', "/f:"));
+    let entries = live["metadata"]["managedFields"].as_array();
+    let entries = entries.into_iter().flatten();
+    let mut owners = entries.filter(|entry| entry.pointer(&field).is_some());
+    let is_ours = |entry: &Value| entry["manager"] == FIELD_MANAGER;
+    owners.next().is_some_and(is_ours) && owners.all(is_ours)
+}
+
+/// Drops the hash of `object` if people have left it out of `live`, their own configuration.
+pub(super) fn keep_without_hash(object: &mut Value, live: &Value) {
+    if hash_of_generated(object).is_some()
+        && hash_of_generated(live).is_none()
+        && let Some(metadata) = object["metadata"].as_object_mut()
+    {
+        metadata.remove("annotations");
+    }
 }
 
 fn hash_of_generated(object: &Value) -> Option<&str> {

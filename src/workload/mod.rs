@@ -46,7 +46,7 @@ mod tokens;
 mod upload_certs;
 mod writes;
 
-pub use apply::{Applied, Problem, apply, refused_workload};
+pub use apply::{Applied, ApplyProblem, apply, refused_workload};
 pub use bootstrap::node_pool_objects;
 pub use client::{
     ClientError, Readiness, ask, connect, connect_to, listens, readyz, served_version,

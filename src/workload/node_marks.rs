@@ -12,6 +12,15 @@ use crate::objects::names;
 const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
 const EXCLUDE_FROM_LOAD_BALANCERS: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
 
+/// Labels of control-plane Nodes that no field of the spec turns off.
+const BUILT_IN: [&str; 5] = [
+    CONTROL_PLANE,
+    EXCLUDE_FROM_LOAD_BALANCERS,
+    names::LABEL_NODE_REVISION,
+    names::LABEL_NODE_BOOT_REVISION,
+    names::LABEL_NODE_MEMBER,
+];
+
 /// The marks of one node.
 #[derive(Clone, Debug, PartialEq)]
 pub struct NodeMarks {
@@ -126,10 +135,10 @@ pub fn mark_revisions(
 impl NodeMarks {
     /// The changes that `node` needs.
     ///
-    /// Labels that are no longer desired go if they are ours; labels of others stay. Taints are only added, each once, as
-    /// kubeadm does. Only the control-plane taint is removed when it is not desired. `exclude-from-external-load-balancers` is
-    /// set once: people remove it so that load balancers use a node, which is usual on small clusters, and the spec has no
-    /// field for that.
+    /// Labels that are no longer desired go if they are ours; labels of others stay. Each taint is added once, as kubeadm
+    /// does. One that is no longer desired goes if Seedbed gave it, or if it is the control-plane taint.
+    /// `exclude-from-external-load-balancers` is set once: people remove it so that load balancers use a node, which is usual
+    /// on small clusters, and the spec has no field for that.
     pub fn change(&self, node: &NodeView) -> NodeChange {
         let mut labels = self.labels.clone();
         let marked = !node.our_labels.is_empty();
@@ -155,20 +164,33 @@ impl NodeMarks {
         !node.our_labels.is_empty() && self.taints(node).is_some()
     }
 
+    /// Whether a marked node lacks a label of the spec, or somebody else has given it another value.
+    pub fn labels_were_changed(&self, node: &NodeView) -> bool {
+        let is_changed = |(name, value): (&String, &String)| {
+            node.labels.get(name) != Some(value)
+                && !node.our_labels.contains(name)
+                && !BUILT_IN.contains(&name.as_str())
+        };
+        !node.our_labels.is_empty() && self.labels.iter().any(is_changed)
+    }
+
     /// The new list of taints, if it differs. Key and effect identify a taint (`MatchTaint` of the API machinery).
     fn taints(&self, node: &NodeView) -> Option<Vec<Taint>> {
         let live = &node.taints;
         let same = |a: &Taint, b: &Taint| a.key == b.key && a.effect == b.effect;
+        let was_given = |taint: &Taint| {
+            given_label(taint).is_some_and(|label| node.labels.contains_key(&label))
+        };
         let is_missing = |wanted: &&Taint| {
             let mut live = live.iter();
             let is_there = live.any(|taint| same(taint, wanted) && value(taint) == value(wanted));
-            let given = given_label(wanted);
-            !is_there && !given.is_some_and(|label| node.labels.contains_key(&label))
+            // Network plugins and storage drivers remove their taints once pods can run there; adding one again would evict
+            // all pods.
+            !is_there && (wanted.key == CONTROL_PLANE || !was_given(wanted))
         };
         let surplus = |taint: &Taint| {
             let mut wanted = self.taints.iter();
-            let is_of_control_planes = taint.key == CONTROL_PLANE && taint.effect == "NoSchedule";
-            is_of_control_planes && !wanted.any(|wanted| same(wanted, taint))
+            !wanted.any(|wanted| same(wanted, taint)) && (is_default(taint) || was_given(taint))
         };
         let missing: Vec<&Taint> = self.taints.iter().filter(is_missing).collect();
         if missing.is_empty() && !live.iter().any(surplus) {
@@ -181,10 +203,14 @@ impl NodeMarks {
     }
 }
 
-/// Label that records that a Node was given this taint. Network plugins and storage drivers remove their taints once pods can
-/// run there; adding one again would evict all pods. `None`: the control-plane taint, which is always restored.
+/// Whether this is the taint that kubeadm gives control planes.
+fn is_default(taint: &Taint) -> bool {
+    taint.key == CONTROL_PLANE && taint.effect == "NoSchedule"
+}
+
+/// Label that records that a Node was given this taint. `None`: the control-plane taint, which follows the spec whoever gave it.
 fn given_label(taint: &Taint) -> Option<String> {
-    if taint.key == CONTROL_PLANE {
+    if is_default(taint) {
         return None;
     }
     let hash = sha256_hex(format!("{}={}:{}", taint.key, value(taint), taint.effect));

@@ -10,7 +10,7 @@ use kube::{Api, Client, ResourceExt as _};
 use serde_json::json;
 
 use super::FIELD_MANAGER;
-use super::apply::{Applied, CALLS_AT_ONCE, Problem};
+use super::apply::{Applied, ApplyProblem, CALLS_AT_ONCE};
 use super::client::{CALL_DEADLINE, patch_params};
 use super::node_marks::{NodeChange, NodeMarks};
 use super::node_view::{CRI_SOCKET, NodeView};
@@ -57,7 +57,7 @@ pub async fn mark_nodes(client: &Client, marks: &[NodeMarks], seen: &[NodeView])
             Ok(written) => applied.written += written,
             Err(error) => {
                 let unreachable = error.is_unreachable();
-                applied.fail(Problem::new(format!("Node {}", node.name), &error));
+                applied.fail(ApplyProblem::new(format!("Node {}", node.name), &error));
                 if unreachable {
                     break;
                 }

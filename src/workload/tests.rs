@@ -3,6 +3,7 @@
 
 mod foreign_objects;
 mod kubeadm_config;
+mod marks_of_the_spec;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -271,7 +272,7 @@ fn the_runtimes_socket_is_noted_on_nodes_only_while_kubeadm_keeps_it_there() {
 }
 
 #[test]
-fn taints_are_only_added_except_that_of_the_control_plane() {
+fn taints_of_others_stay_except_that_of_the_control_plane() {
     let other = taint("other", None, "NoExecute");
     let tainted = node(BOTH, &[], vec![control_plane_taint(), other.clone()]);
     let change = marks(BOTH, vec![]).change(&tainted);

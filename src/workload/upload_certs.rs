@@ -12,7 +12,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::{Api, Client};
 use zeroize::Zeroizing;
 
-use super::apply::{Problem, apply};
+use super::apply::{ApplyProblem, apply};
 use super::client::{CALL_DEADLINE, post_params};
 use super::rbac;
 use super::tokens::put_token;
@@ -36,7 +36,7 @@ pub enum UploadError {
     Secret(String, #[source] CallError),
     /// The rights to read the Secret could not be written.
     #[error("cannot write {}: {}", .0.object, .0.message)]
-    Access(Problem),
+    Access(ApplyProblem),
 }
 
 impl CertificateKey {

@@ -1,7 +1,7 @@
 //! Checks the files that a machine gets in each profile against the CIS benchmark for Kubernetes (`cis-1.12` of kube-bench).
 //!
-//! `CHECKS` has the checks of sections 1 to 4 that files decide, `NOT_IN_FILES` the others. A file that a profile leaves out
-//! passes, although kube-bench looks for it.
+//! `CHECKS` has the checks of sections 1 to 4 that files decide, `NOT_IN_FILES` the others. A check of a file that is missing
+//! does not pass, unless it is in `MAY_BE_ABSENT`.
 
 mod checks;
 
@@ -19,6 +19,14 @@ use checks::Miss::{self, Fail, Warn};
 use checks::Subject::{self, File, Flag, Folder, Kubelet};
 use checks::Wanted::{self, Among, AtLeast, Has, Is, IsOrUnset, Lacks, Mode, Owner, Set, Unset};
 use checks::{API, CHECKS, MANAGER, NOT_IN_FILES, SCHEDULER, WARNINGS, WARNINGS_OF_WORKERS};
+
+/// Files that a machine rightly lacks, although kube-bench looks for them, and whether that holds only for workers.
+const MAY_BE_ABSENT: [(&str, bool); 2] = [
+    // Only profile Kubeadm puts the credentials of administrators on machines.
+    ("/etc/kubernetes/*admin.conf", false),
+    // The kubelet writes it when it joins.
+    ("/etc/kubernetes/kubelet.conf", true),
+];
 
 fn matches(pattern: &str, path: &str) -> bool {
     match pattern.split_once('*') {
@@ -94,9 +102,14 @@ fn passes(machine: &MachineSpec, settings: &Settings, subject: Subject, wanted: 
     };
     match subject {
         File(pattern) => {
-            let mut files = machine.files.iter();
-            return files
-                .all(|file| !matches(pattern, &file.path) || is_as(file.mode, &file.owner));
+            let files = machine.files.iter();
+            let mut files = files.filter(|file| matches(pattern, &file.path)).peekable();
+            if files.peek().is_none() {
+                let is_worker = settings.flags[API].is_empty();
+                let mut absent = MAY_BE_ABSENT.into_iter();
+                return absent.any(|(path, worker)| path == pattern && (is_worker || !worker));
+            }
+            return files.all(|file| is_as(file.mode, &file.owner));
         }
         Folder(path) => {
             let mut folders = machine.folders.iter();
@@ -205,6 +218,15 @@ fn a_hardened_machine_fails_no_check_and_is_warned_of_what_is_named() {
         warnings.collect::<BTreeMap<_, _>>()
     };
     assert_eq!(hardened, (warned(WARNINGS), warned(WARNINGS_OF_WORKERS)));
+}
+
+#[test]
+fn a_file_that_is_missing_passes_no_check() {
+    let mut machine = control_plane_machine("Hardened");
+    let path = "/etc/kubernetes/kubelet.conf";
+    machine.files.retain(|file| file.path != path);
+    let (found, _) = missed(&machine, "4.1.");
+    assert_eq!(found, BTreeMap::from([("4.1.5", Fail), ("4.1.6", Fail)]));
 }
 
 /// Check 4.3.1. Without an address, kube-proxy takes that of loopback.

@@ -11,14 +11,14 @@ use crate::generated;
 const ALERTS: &str = r#"
 ## Alerts
 
-Each expression has a result while somebody should have a look. `seedbed status` says what to do, and
+Each expression returns a result while something needs attention. `seedbed status` says what to do, and
 [conditions](conditions.md) explains the reasons.
 
 ```promql
 # No replica leads, for 5 minutes.
 absent(seedbed_leader == 1)
 
-# etcd takes no writes, or Seedbed changes no members until a person has helped.
+# etcd takes no writes, or Seedbed changes no members until you intervene.
 seedbed_conditions{kind="EtcdCluster", reason=~"QuorumLost|DatabaseFull|DataCorrupt"} > 0
 seedbed_conditions{kind="EtcdCluster", reason=~"SplitBrain|IdentityMismatch|RolledBack|FoundingHalted"} > 0
 

@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use anyhow::Result;
 use seedbed::domain::ControlPlane;
 use serde_json::{Value, json};
 
 use crate::file_differences::{Difference, Files, Report};
 use crate::kubeadm_files::{certificates_of, rendered};
 use crate::kubeadm_objects::{DryRun, normal, our_objects};
-use crate::{kubeadm_config, sample_configs};
+use crate::{kubeadm_config, minimal, sample_configs};
 
 const MANIFESTS: [&str; 4] = [
     "etcd",
@@ -23,9 +24,9 @@ const ADDONS: [&str; 2] = [
 ];
 
 /// Target, type and text of patches. Those of a sample are applied together, in this order.
-type Patches = &'static [(&'static str, &'static str, &'static str)];
+pub type Patches = &'static [(&'static str, &'static str, &'static str)];
 
-const SAMPLES: [Patches; 5] = [
+pub const SAMPLES: [Patches; 5] = [
     // One of each type for each static pod.
     &[
         (
@@ -193,11 +194,10 @@ spec:
 fn patched_pods_and_addons_are_those_of_kubeadm() {
     let program = testbed::build::program(testbed::Component::Kubernetes, "kubeadm");
     let program = program.expect("the real kubeadm");
-    let plain = ours(&sample_configs::patched(&json!([])));
+    let plain = ours(&patched(&[], minimal::VERSION));
     let mut differences = Vec::new();
     for patches in SAMPLES {
-        let entry = |(target, kind, text): &(&str, &str, &str)| json!({"target": target, "type": kind, "patch": text});
-        let control_plane = sample_configs::patched(&patches.iter().map(entry).collect());
+        let control_plane = patched(patches, minimal::VERSION);
         let (ours, theirs) = (
             ours(&control_plane),
             theirs(&program, &control_plane, patches),
@@ -220,10 +220,54 @@ fn patched_pods_and_addons_are_those_of_kubeadm() {
             "each patch changes its target: {targets:?}"
         );
     }
+    assert_same(differences);
+}
+
+/// kubeadm reads the variables from its own environment, and Seedbed from the spec in the documentation.
+#[test]
+fn the_documented_spec_for_a_proxy_gives_what_kubeadm_writes_behind_one() {
+    let page = include_str!("../../docs/kubeadm.md");
+    let (_, section) = page.split_once("## Behind a proxy").expect("the section");
+    let (_, example) = section.split_once("```yaml\n").expect("an example");
+    let (example, _) = example.split_once("```").expect("its end");
+    let documented: Value = serde_saphyr::from_str(example).expect("YAML");
+    let variables = documented["spec"]["apiServer"]["extraEnvs"].as_array();
+    let mut environment = Vec::new();
+    for variable in variables.expect("variables") {
+        let [name, value] = ["name", "value"].map(|field| variable[field].as_str().expect("text"));
+        environment.push((name, value));
+    }
+    assert_eq!(environment.len(), 2);
+
+    let program = testbed::build::program(testbed::Component::Kubernetes, "kubeadm");
+    let program = program.expect("the real kubeadm");
+    let plain = patched(&[], minimal::VERSION);
+    let run = DryRun::in_environment(&program, &plain, &environment).expect("a dry run");
+    let theirs = patchable(&run.files, run.objects().expect("objects"));
+    let object = minimal::control_plane(documented.clone());
+    let hostname = sample_configs::hostname();
+    let control_plane = sample_configs::resolved(object, &hostname, minimal::VERSION);
+    let mut differences = Vec::new();
+    let mut report = Report {
+        sample: "proxy",
+        machine: 1,
+        differences: &mut differences,
+    };
+    report.objects(&theirs, &ours(&control_plane));
+    assert_same(differences);
+}
+
+fn assert_same(mut differences: Vec<Difference>) {
     // Seedbed lists all founders; see `kubeadm_files`.
     differences.retain(|difference: &Difference| !difference.flag("--initial-cluster"));
     let told: Vec<String> = differences.iter().map(ToString::to_string).collect();
     assert!(told.is_empty(), "{}", told.join("\n"));
+}
+
+/// A control plane of one machine with these patches.
+pub fn patched(patches: Patches, version: &str) -> ControlPlane {
+    let entry = |(target, kind, text): &(&str, &str, &str)| json!({"target": target, "type": kind, "patch": text});
+    sample_configs::patched(&patches.iter().map(entry).collect(), version)
 }
 
 /// Our static pods and addons by name, without the empty fields that Go writes.
@@ -238,22 +282,26 @@ fn ours(control_plane: &ControlPlane) -> BTreeMap<String, Value> {
     patchable(&files, our_objects(control_plane, "ca"))
 }
 
-/// The same from kubeadm, which applies patch files in the order of their names.
+/// The same from kubeadm.
 fn theirs(
     program: &Path,
     control_plane: &ControlPlane,
     patches: Patches,
 ) -> BTreeMap<String, Value> {
-    let folder = tempfile::tempdir().expect("a folder");
+    let run = dry_run(program, control_plane, patches).expect("a dry run");
+    patchable(&run.files, run.objects().expect("objects"))
+}
+
+/// Runs kubeadm with these patches as files, which it applies in the order of their names.
+pub fn dry_run(program: &Path, control_plane: &ControlPlane, patches: Patches) -> Result<DryRun> {
+    let folder = tempfile::tempdir()?;
     for (number, (target, kind, text)) in patches.iter().enumerate() {
         let name = format!("{target}{number:02}+{}.yaml", kind.to_lowercase());
-        std::fs::write(folder.path().join(name), text).expect("written");
+        std::fs::write(folder.path().join(name), text)?;
     }
     let config = kubeadm_config::kubeadm_config(control_plane, &control_plane.machines[0]);
     let directory = format!("patches: {{directory: {}}}\n", folder.path().display());
-    let run = DryRun::with(program, control_plane, &format!("{directory}{config}"));
-    let run = run.expect("a dry run");
-    patchable(&run.files, run.objects().expect("objects"))
+    DryRun::with(program, control_plane, &format!("{directory}{config}"))
 }
 
 fn patchable(files: &Files, mut objects: BTreeMap<String, Value>) -> BTreeMap<String, Value> {

@@ -7,6 +7,7 @@
 //! `tests/proptest-regressions`.
 
 mod json_values;
+mod kubelet_values;
 mod specs;
 
 use std::path::Path;

@@ -15,11 +15,35 @@ use crate::file_differences::{Difference, Files, Objects, Report};
 use crate::kubeadm::File;
 use crate::kubeadm_files::{certificates_of, rendered};
 use crate::kubeadm_objects::{DryRun, NOT_OURS, our_objects};
+use crate::kubeadm_patches::{self, Patches};
 use crate::sample_configs::{Sample, kubeadm_samples_of};
 use crate::{kubeadm_workers, minimal};
 
 /// Seedbed creates this for every release, so that it exists before any certificate that needs it.
 const ALWAYS_OURS: &str = "ClusterRoleBinding kubeadm:apiserver-kubelet-client";
+
+/// A release whose kubeadm sorts the user's arguments among its own, and puts a group into `apiserver-kubelet-client`. The
+/// newest patch release of no minor does either.
+const EARLY_RELEASE: &str = "1.35.0";
+
+/// What `kubeadm_workers` patches for the newest release, here on a control plane.
+const KUBELET_PATCHES: Patches = &[
+    (
+        "kubeletconfiguration",
+        "Strategic",
+        "maxPods: 77\nlogging: {$patch: replace, verbosity: 3}",
+    ),
+    (
+        "kubeletconfiguration",
+        "Merge",
+        "evictionHard: {memory.available: \"1%\"}",
+    ),
+    (
+        "kubeletconfiguration",
+        "JSON",
+        "[{op: replace, path: /cgroupDriver, value: cgroupfs}]",
+    ),
+];
 
 #[test]
 fn what_an_older_release_writes_otherwise_is_what_its_kubeadm_does() {
@@ -32,13 +56,16 @@ fn what_an_older_release_writes_otherwise_is_what_its_kubeadm_does() {
         theirs(&program, newest).unwrap()
     });
     let mut wrong = Vec::new();
-    // One release per minor. The unit tests of `src/versions/` check what changes within a minor.
-    for release in testbed::build::OLDER_RELEASES {
+    // The unit tests of `src/versions/` check at which patch release something changes.
+    for release in testbed::build::OLDER_RELEASES
+        .into_iter()
+        .chain([EARLY_RELEASE])
+    {
         let path = format!("tests/golden/kubeadm/{release}.txt");
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(path);
         let version = format!("v{release}");
         if let Some(newest) = &theirs_of_newest {
-            let program = testbed::build::of_release("kubeadm", release).unwrap();
+            let program = testbed::build::kubeadm_of(release).unwrap();
             let captured = Captured::of(newest, &theirs(&program, &version).unwrap());
             std::fs::create_dir_all(path.parent().unwrap()).unwrap();
             std::fs::write(&path, captured.text()).unwrap();
@@ -76,9 +103,39 @@ type Written = BTreeMap<String, (Files, Objects)>;
 /// The sample that is no control plane.
 const WORKER: &str = "worker";
 
+/// Every sample, with the patches in its spec.
+fn samples(version: &str) -> Vec<(Sample, Patches)> {
+    let none: Patches = &[];
+    let plain = kubeadm_samples_of(version).into_iter();
+    let mut samples: Vec<(Sample, Patches)> = plain.map(|sample| (sample, none)).collect();
+    // Older kubeadms do not patch kube-proxy.
+    let known = |patches: &Patches| patches[0].0 != "kubeproxydaemonset";
+    let patched = kubeadm_patches::SAMPLES.into_iter().filter(known);
+    for (number, patches) in patched.chain([KUBELET_PATCHES]).enumerate() {
+        let sample = Sample {
+            name: format!("patches-{number}"),
+            control_plane: kubeadm_patches::patched(patches, version),
+        };
+        samples.push((sample, patches));
+    }
+    samples
+}
+
+/// Removes the arguments that found etcd, which differ on purpose (see `kubeadm_files`). Another order of arguments is shown
+/// with all of them.
+fn without_founding(mut files: Files) -> Files {
+    if let Some(file) = files.get_mut("/etc/kubernetes/manifests/etcd.yaml") {
+        let text = String::from_utf8_lossy(&file.content).into_owned();
+        let lines = text.split_inclusive('\n');
+        let others = lines.filter(|line| !line.contains("--initial-cluster"));
+        file.content = others.collect::<String>().into_bytes();
+    }
+    files
+}
+
 fn ours(version: &str) -> Written {
     let mut written = Written::new();
-    for sample in kubeadm_samples_of(version) {
+    for (sample, _) in samples(version) {
         let Sample {
             name,
             control_plane,
@@ -90,7 +147,7 @@ fn ours(version: &str) -> Written {
         files.retain(|path, _| !path.starts_with("/etc/systemd/"));
         let mut objects = our_objects(&control_plane, "ca");
         objects.remove(ALWAYS_OURS);
-        written.insert(name, (files, objects));
+        written.insert(name, (without_founding(files), objects));
     }
     // Only the kubelet's settings are compared, and these need no CA.
     let ca = (
@@ -109,8 +166,11 @@ fn ours(version: &str) -> Written {
 
 fn theirs(program: &Path, version: &str) -> Result<Written> {
     let mut written = Written::new();
-    for sample in kubeadm_samples_of(version) {
-        let run = DryRun::run(program, &sample.control_plane)?;
+    for (sample, patches) in samples(version) {
+        let run = match patches {
+            [] => DryRun::run(program, &sample.control_plane)?,
+            _ => kubeadm_patches::dry_run(program, &sample.control_plane, patches)?,
+        };
         let mut objects = run.objects()?;
         objects.retain(|name, _| name != ALWAYS_OURS && !name.starts_with(NOT_OURS));
         // Each run makes another CA.
@@ -119,7 +179,7 @@ fn theirs(program: &Path, version: &str) -> Result<Written> {
             info["data"]["kubeconfig"]["clusters"][0]["cluster"]["certificate-authority-data"] =
                 json!("Y2E=");
         }
-        written.insert(sample.name, (run.files, objects));
+        written.insert(sample.name, (without_founding(run.files), objects));
     }
     let files = kubeadm_workers::kubeadm(program, &worker(), &[]);
     let files = of_the_kubelet(files.map_err(anyhow::Error::msg)?);

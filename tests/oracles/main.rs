@@ -47,5 +47,6 @@ mod kubeadm_random;
 mod kubeadm_versions;
 mod kubeadm_workers;
 mod machine_config_formats;
+mod setting_rules;
 mod strategic_merge;
 mod yaml_scalars;

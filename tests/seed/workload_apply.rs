@@ -1,6 +1,7 @@
 //! Applies the objects of the workload cluster to a real API server. They are created once, restored, and otherwise left alone.
 //! The testbed's seed stands for the workload cluster.
 
+mod configurations;
 mod marks;
 mod patches;
 mod refused;
@@ -14,6 +15,7 @@ use testbed::{Seed, StateDir, seed};
 use crate::fixture::control_plane;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use configurations::a_replaced_configuration_stays;
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::api::rbac::v1::{ClusterRoleBinding, RoleBinding};
@@ -66,6 +68,7 @@ async fn objects_are_made_kept_and_otherwise_left_alone() {
     a_write_that_is_only_checked_stores_nothing(&client).await;
     a_webhook_that_fails_is_noticed_early(&client).await;
     a_change_of_the_spec_is_applied(&client).await;
+    a_replaced_configuration_stays(&client).await;
     patched_addons_settle(&client).await;
     nodes_are_marked(&client).await;
     marks_follow_the_spec(&client).await;

@@ -35,6 +35,17 @@ pub fn dry_run(
     certificates_dir: &str,
     existing: &BTreeMap<String, File>,
 ) -> Result<DryRun> {
+    dry_run_in(&[], kubeadm, config, certificates_dir, existing)
+}
+
+/// The same with these environment variables.
+pub fn dry_run_in(
+    environment: &[(&str, &str)],
+    kubeadm: &Path,
+    config: &str,
+    certificates_dir: &str,
+    existing: &BTreeMap<String, File>,
+) -> Result<DryRun> {
     let scratch = tempfile::tempdir()?;
     let folder = scratch.path().join("dry-run");
     fs::create_dir(&folder)?;
@@ -47,7 +58,7 @@ pub fn dry_run(
         }
     }
     let output = run(
-        kubeadm,
+        alone(kubeadm).envs(environment.iter().copied()),
         &["init", "--dry-run", "--skip-phases=preflight", "--config"],
         config,
         &folder,
@@ -64,7 +75,7 @@ pub fn etcd_phase(kubeadm: &Path, config: &str) -> Result<File> {
     let folder = scratch.path().join("dry-run");
     fs::create_dir(&folder)?;
     run(
-        kubeadm,
+        &mut alone(kubeadm),
         &["init", "phase", "etcd", "local", "--dry-run", "--config"],
         config,
         &folder,
@@ -80,7 +91,7 @@ pub fn etcd_phase(kubeadm: &Path, config: &str) -> Result<File> {
 pub fn images(kubeadm: &Path, config: &str) -> Result<Vec<String>> {
     let unused = tempfile::tempdir()?;
     let text = run(
-        kubeadm,
+        &mut alone(kubeadm),
         &["config", "images", "list", "--config"],
         config,
         unused.path(),
@@ -107,15 +118,15 @@ pub fn defaults(kubeadm: &Path, command: &str) -> Result<String> {
 
 /// Runs kubeadm with these arguments, followed by a file with `config`, and returns what it prints. A dry run writes into
 /// `folder`.
-fn run(kubeadm: &Path, arguments: &[&str], config: &str, folder: &Path) -> Result<String> {
+fn run(kubeadm: &mut Command, arguments: &[&str], config: &str, folder: &Path) -> Result<String> {
     let mut config_file = tempfile::NamedTempFile::new()?;
     config_file.write_all(config.as_bytes())?;
-    let output = alone(kubeadm)
+    let output = kubeadm
         .env("KUBEADM_INIT_DRYRUN_DIR", folder)
         .args(arguments)
         .arg(config_file.path())
         .output()
-        .with_context(|| format!("cannot run {}", kubeadm.display()))?;
+        .with_context(|| format!("cannot run {kubeadm:?}"))?;
     ensure!(
         output.status.success(),
         "kubeadm failed: {}\nwith configuration:\n{config}",

@@ -101,9 +101,9 @@ pub fn kubeadm_samples_of(version: &str) -> Vec<Sample> {
 }
 
 /// A control plane of one machine with these patches.
-pub fn patched(patches: &Value) -> ControlPlane {
+pub fn patched(patches: &Value, version: &str) -> ControlPlane {
     let object = one_machine(json!({"patches": patches}));
-    resolved(object, &hostname(), minimal::VERSION)
+    resolved(object, &hostname(), version)
 }
 
 /// Resolves an object in profile Kubeadm. kubeadm finds the hostname and the folders of CA certificates by itself. Our machines
@@ -173,7 +173,7 @@ fn extra_args() -> Value {
             {"name": "feature-gates", "value": "AllAlpha=false,CPUManagerPolicyAlphaOptions=true"},
         ]},
         "etcd": {"extraArgs": [
-            {"name": "listen-metrics-urls", "value": "https://0.0.0.0:2399,http://127.0.0.1:2381"},
+            {"name": "listen-metrics-urls", "value": "http://0.0.0.0:2399,https://127.0.0.1:2381"},
             {"name": "advertise-client-urls", "value": "https://198.18.0.50:2379"},
             {"name": "quota-backend-bytes", "value": "8589934592"},
             {"name": "strict-reconfig-check", "value": "true"},

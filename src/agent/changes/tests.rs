@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::agent::disk::machine::{dies_after, is_in};
-use crate::agent::look;
+use crate::agent::scan;
 use crate::agent::tests::{fast_folder, settings};
 use crate::crd::KeyAlgorithm;
 use crate::machine::{MachineSpec, NodeFile, Wanted};
@@ -67,7 +67,7 @@ impl Machine {
     fn change(&self, pair: &KeyPair) -> Change {
         let wanted = self.wanted(pair);
         let files = wanted.seen_files(&self.settings.certificates_dir);
-        let lacking = look(&self.settings).unwrap().lacking(&files);
+        let lacking = scan(&self.settings).unwrap().lacking(&files);
         Change::new("cp-1", &lacking, &wanted)
     }
 
@@ -102,7 +102,7 @@ fn a_pair_is_replaced_and_a_repeated_change_writes_nothing() {
     let change = machine.change(&new);
     machine.make(&change).unwrap();
     assert!(machine.has(&new));
-    assert!(look(&machine.settings).unwrap().edited.is_empty());
+    assert!(scan(&machine.settings).unwrap().edited.is_empty());
     assert!(machine.change(&new).files.is_empty());
     let written = |name: &str| {
         let file = fs::metadata(machine.path(name)).unwrap();
@@ -125,12 +125,12 @@ fn a_new_file_comes_with_its_folder() {
     let file = NodeFile::new(&path, 0o644, own.certificate_pem.as_str());
     let wanted = MachineSpec::new(vec![file], [], folder);
     let seen = wanted.seen_files(folder);
-    let lacking = look(&machine.settings).unwrap().lacking(&seen);
+    let lacking = scan(&machine.settings).unwrap().lacking(&seen);
     machine
         .make(&Change::new("cp-1", &lacking, &wanted))
         .unwrap();
     assert_eq!(fs::read_to_string(&path).unwrap(), own.certificate_pem);
-    let report = look(&machine.settings).unwrap();
+    let report = scan(&machine.settings).unwrap();
     assert!(report.edited.is_empty() && report.lacking(&seen).is_empty());
 }
 
@@ -201,7 +201,7 @@ fn a_change_that_was_not_finished_is_nobodys_edit() {
         dies_after(Some(steps));
         let is_done = machine.make(&change).is_ok();
         dies_after(None);
-        assert_eq!(look(&machine.settings).unwrap().edited, [""; 0], "{steps}");
+        assert_eq!(scan(&machine.settings).unwrap().edited, [""; 0], "{steps}");
         // The agent first finishes the old change, and may refuse this one for that.
         let _ = machine.make(&machine.change(&newest));
         machine.make(&machine.change(&newest)).unwrap();
@@ -307,7 +307,7 @@ fn what_somebody_has_edited_stays() {
     let change = machine.change(&new);
     let key = machine.path("apiserver.key");
     fs::write(&key, "mine").unwrap();
-    assert_eq!(look(&machine.settings).unwrap().edited, [key.as_str()]);
+    assert_eq!(scan(&machine.settings).unwrap().edited, [key.as_str()]);
     let refused = machine.make(&change).unwrap_err().to_string();
     assert_eq!(refused, format!("somebody has edited {key}"));
     assert!(machine.change(&new).files.is_empty(), "it is left alone");
@@ -335,12 +335,12 @@ fn a_pair_of_somebody_else_is_overwritten_if_the_operator_says_so() {
         overwrites_edits: true,
         ..Wanted::new(&wanted, folder, &mut BTreeSet::new())
     };
-    let report = look(&machine.settings).unwrap();
+    let report = scan(&machine.settings).unwrap();
     let account = seen.compare(&"cp-1".parse().unwrap(), &report).unwrap();
     let change = Change::new("cp-1", &account.lacking, &wanted);
     machine.make(&change).unwrap();
     assert!(machine.has(&own));
-    assert_eq!(look(&machine.settings).unwrap().edited, [""; 0]);
+    assert_eq!(scan(&machine.settings).unwrap().edited, [""; 0]);
 }
 
 /// Only root can make a file immutable, but a folder cannot be replaced either.
@@ -369,7 +369,7 @@ fn without_its_journal_an_agent_begins_with_what_is_there() {
     let journal = machine.folder.path().join("state/journal.json");
     for text in ["", "{\"files\": 5}"] {
         fs::write(&journal, text).unwrap();
-        assert!(look(&machine.settings).unwrap().edited.is_empty());
+        assert!(scan(&machine.settings).unwrap().edited.is_empty());
     }
     fs::remove_file(&journal).unwrap();
     machine.make(&machine.change(&new)).unwrap();

@@ -20,7 +20,7 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::agent::disk::machine::is_in;
-use crate::agent::look;
+use crate::agent::scan;
 use crate::agent::tests::{fast_folder, settings};
 use crate::bounds::Bound;
 use crate::crd::KeyAlgorithm;
@@ -87,7 +87,7 @@ impl Machine {
     fn change(&self, files: &[(&str, &str)], name: &str) -> Change {
         let wanted = spec(files);
         let seen: Vec<WantedFile> = wanted.seen_files(PKI);
-        let restarting = look(&self.settings).unwrap().restarting(&seen);
+        let restarting = scan(&self.settings).unwrap().restarting(&seen);
         Change {
             restart: Some(name.to_owned()),
             ..Change::new("cp-1", &restarting, &wanted)
@@ -99,7 +99,7 @@ impl Machine {
     }
 
     fn report(&self) -> MachineReport {
-        look(&self.settings).unwrap()
+        scan(&self.settings).unwrap()
     }
 
     /// Values by path, including files of the agent beside them.
@@ -348,7 +348,7 @@ fn a_change_ends_whatever_somebody_puts_beside_its_files() {
     for number in 0..=Bound::MachineSpecFiles.limit() {
         fs::write(folder.join(number.to_string()), "").unwrap();
     }
-    assert!(look(&machine.settings).is_err());
+    assert!(scan(&machine.settings).is_err());
     machine.go_on().unwrap();
     assert!(machine.has(&[(ETCD, "new")]), "{:?}", machine.files());
 }

@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{Api, Client};
 use serde_json::Value;
 
-use super::{JoinError, Seed, Stored};
+use super::{JoinError, Seed, StoredSecret};
 use crate::cli::printable;
 use crate::controllers::references::contents_of;
 use crate::crd::{CaKeysOnNodes, ControlPlaneSpec};
@@ -88,7 +88,7 @@ pub(super) async fn files(
 
 /// What the operator would put onto machines of a Secret that a spec names. Whoever wrote the spec may have no right to
 /// read it.
-fn for_machines(name: &str, secret: Secret) -> Result<Stored, JoinError> {
+fn for_machines(name: &str, secret: Secret) -> Result<StoredSecret, JoinError> {
     let keys = [CA_CERTIFICATE, CERTIFICATE, PRIVATE_KEY].map(|key| ContentRef {
         kind: ContentKind::Secret,
         name: name.to_owned(),
@@ -108,7 +108,7 @@ fn for_machines(name: &str, secret: Secret) -> Result<Stored, JoinError> {
             }
         };
     }
-    Ok(Stored {
+    Ok(StoredSecret {
         name: name.to_owned(),
         data,
     })

@@ -7,7 +7,7 @@ use super::memory::Context;
 use super::observe::observe;
 use super::plan;
 use super::plan::rollout::{restarting, restarts};
-use super::publish::Stored;
+use super::publish::ControlPlaneSecrets;
 use super::published::Published;
 use crate::controllers::error::Error;
 use crate::controllers::fair_limit::Permit;
@@ -88,7 +88,7 @@ async fn change(
 ) -> Result<Option<Change>, Error> {
     let mut observed = observe(Arc::clone(object), context).await?;
     let mut resolved = resolved.clone();
-    let stored = Stored::new(&mut resolved, &mut observed)?;
+    let stored = ControlPlaneSecrets::new(&mut resolved, &mut observed)?;
     let render = || stored.machine(machine, context.clock.now());
     let wanted = context.load.compute(&**object, render).await;
     // The Secrets are dropped before the machine is waited for.

@@ -53,7 +53,7 @@ mod tests {
         let is_led =
             |second, version: &str| is_led(&seen, version.to_owned(), Duration::from_secs(second));
         assert!(is_led(100, "a"), "seen for the first time");
-        assert!(is_led(130, "b"), "renewed since the last look");
+        assert!(is_led(130, "b"), "renewed since the last probe");
         assert!(is_led(139, "b"), "it may still renew it");
         assert!(!is_led(140, "b") && !is_led(147, "b"));
         assert!(is_led(148, "c"), "another one leads");

@@ -67,9 +67,15 @@ pub struct InOrder {
     pub agents: Option<AgentTrust>,
     /// What agents have reported, compared with `wanted`.
     pub accounts: Expiring<Accounts>,
-    /// The release and the signing argument with which the objects in the workload cluster were last in place. Nothing else
-    /// that they are rendered from can change while this is valid.
-    pub objects: Expiring<(KubeVersion, Option<Arg>)>,
+    /// Saves rendering kubeadm's objects just for their hash. Only [`Memory::objects`] says whether they are in place.
+    pub rendered: Expiring<RenderedObjects>,
+}
+
+/// The hash of kubeadm's objects, as rendered for one [`InOrder`].
+pub struct RenderedObjects {
+    /// The inputs that depend on what machines run: the release, and the signing argument of the controller managers.
+    pub inputs: (KubeVersion, Option<Arg>),
+    pub hash: String,
 }
 
 /// The CA that workload API servers are verified with, and the operator's own identity there.

@@ -21,6 +21,7 @@ mod observe;
 mod old_disks;
 pub(crate) mod plan;
 mod probe;
+mod progress;
 mod publish;
 mod published;
 mod requeue;
@@ -38,14 +39,13 @@ use kube::ResourceExt;
 use self::machines::{probe_machines, roll_out};
 use self::memory::Context;
 use self::plan::upgrade::with_published;
+use self::progress::{Probed, Progress};
 use self::published::Published;
-use self::status::Progress;
 use super::error::{Error, Stop};
 use super::write_status::write_status;
 use crate::controllers::fair_limit::Permit;
-use crate::controllers::machine_secrets::plan::Blocked;
 use crate::crd::ControlPlane;
-use crate::resolve::control_plane::{Inputs, Resolved, resolve};
+use crate::resolve::control_plane::{Inputs, resolve};
 
 /// Reconciles one ControlPlane. Returns the requeue time.
 pub async fn reconcile(
@@ -55,7 +55,7 @@ pub async fn reconcile(
 ) -> Result<Duration, Error> {
     if object.spec.paused == Some(true) {
         act::pause_etcd(&object, context).await?;
-        return update_status(&object, None, None, &Progress::Paused, context).await;
+        return update_status(&object, &Progress::Paused, context).await;
     }
     let (mut observed, unchanged) = match observe::unchanged(&object, context).await? {
         Some((observed, unchanged)) => (observed, Some(unchanged)),
@@ -76,8 +76,8 @@ pub async fn reconcile(
     let mut resolved = match resolved.await {
         Ok(resolved) => resolved,
         Err(problems) => {
-            let progress = Progress::Blocked(Blocked::Stalled(problems));
-            return update_status(&object, None, Some(&observed), &progress, context).await;
+            let progress = Progress::Invalid(&observed, problems);
+            return update_status(&object, &progress, context).await;
         }
     };
     resolved.follow(&object, observed.etcd.as_ref());
@@ -105,27 +105,30 @@ pub async fn reconcile(
             act::release(&object, &live.gone, context).await?;
             let rollout = Box::pin(roll_out(&published, &live, permit)).await?;
             Box::pin(bring::reload(&published, &live, permit)).await?;
-            Progress::Published {
-                live: Box::new(live),
-                held: found.held.clone(),
+            let held = found.held.clone();
+            let probed = Probed {
+                live,
+                held,
                 rollout,
-            }
+            };
+            Progress::Probed(&observed, &resolved, Box::new(probed))
         }
-        Err(Stop::At(blocked)) => Progress::Blocked(blocked),
+        Err(Stop::At(blocked)) => Progress::Blocked(&observed, &resolved, blocked),
         Err(Stop::Failed(error)) => return Err(error),
     };
-    let (resolved, observed) = (Some(&resolved), Some(&observed));
-    update_status(&object, resolved, observed, &progress, context).await
+    update_status(&object, &progress, context).await
 }
 
 async fn update_status(
     object: &ControlPlane,
-    resolved: Option<&Resolved>,
-    observed: Option<&observe::Observed>,
-    progress: &Progress,
+    progress: &Progress<'_>,
     context: &Context<'_>,
 ) -> Result<Duration, Error> {
-    let facts = status::Facts::new(object, resolved, observed, progress, context.clock.now());
+    let facts = status::Facts {
+        object,
+        progress,
+        now: context.clock.now(),
+    };
     let (said, stored) = (status::status(&facts), object.status.as_ref());
     let fence = status::fence(stored, &said.0);
     write_status(object, stored, &said, fence, context).await?;

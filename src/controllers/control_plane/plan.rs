@@ -19,7 +19,8 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 
 use self::obstacles::{
-    foreign_etcd, founding_halted, left_over, other_encryption_keys, other_token_key, shared_keys,
+    dropped_encryption_keys, foreign_etcd, founding_halted, left_over, other_encryption_keys,
+    other_token_key, shared_keys,
 };
 use self::upgrade::unreachable_etcd;
 use super::etcd;
@@ -305,6 +306,9 @@ fn publish_machines(facts: &Facts<'_>, pki: &ClusterPki, founding: &InitialClust
         .cloned()
         .collect();
     let plan = publish(maker, &machines, founding, stored, render);
+    if let Some(problem) = dropped_encryption_keys(control_plane, pki.encryption.as_ref(), &plan) {
+        return Plan::stalled([problem]);
+    }
     let other_keys = other_encryption_keys(control_plane, &plan)
         .or_else(|| other_token_key(control_plane, &pki.service_account, &plan));
     match other_keys {

@@ -11,7 +11,7 @@ use kube::Client;
 use sha2::{Digest, Sha256};
 
 use super::live::{Live, ready};
-use super::memory::{Context, InOrder, Trust};
+use super::memory::{Context, InOrder, RenderedObjects, Trust};
 use super::published::Published;
 use super::{drain, leaders, leftovers};
 use crate::conditions::EventReason;
@@ -166,6 +166,7 @@ async fn ask(machine: &Machine, namespace: &str, trust: &Trust, context: &Contex
     }
 }
 
+/// Applies kubeadm's objects and the labels and taints of the Nodes. Adds the outcome to `live`.
 async fn bring_in_place(
     object: &ControlPlaneObject,
     control_plane: &ControlPlane,
@@ -185,9 +186,10 @@ async fn bring_in_place(
         signing = None;
     }
     let (inputs, now) = ((control_plane.version, signing), context.clock.monotonic());
-    let known = found.objects.get(now, Duration::MAX);
-    let mut objects_in_place = known.is_some_and(|known| *known == inputs)
-        && context.memory.objects.get(now, OBJECTS_PERIOD).is_some();
+    let rendered = found.rendered.get(now, Duration::MAX);
+    let mut objects_in_place = rendered.is_some_and(|rendered| {
+        rendered.inputs == inputs && were_in_place(&rendered.hash, OBJECTS_PERIOD, context)
+    });
     if !objects_in_place {
         let signing = inputs.1.clone();
         let desired = || workload::desired_objects_signed_by(control_plane, &trust.ca_pem, signing);
@@ -196,9 +198,9 @@ async fn bring_in_place(
             Err(error) => return live.problems.push(error.to_string()),
         };
         objects_in_place = bring_objects(object, &objects, client, context, live).await;
-        if objects_in_place {
-            found.objects.put(Arc::new(inputs), now);
-        }
+        let hash = fingerprint(&objects);
+        let rendered = Arc::new(RenderedObjects { inputs, hash });
+        found.rendered.put(rendered, now);
     }
     match workload::nodes(client, &names).await {
         Ok(nodes) => live.nodes = nodes,
@@ -211,8 +213,10 @@ async fn bring_in_place(
     workload::mark_revisions(&mut marks, &live.nodes, origins);
     let applied = workload::mark_nodes(client, &marks, &live.nodes).await;
     let marked = settled(applied, live);
-    if marked && let Some(event) = restored_taints(&marks, &live.nodes) {
-        context.events.publish(object, &event).await;
+    if marked {
+        for event in restored_marks(&marks, &live.nodes) {
+            context.events.publish(object, &event).await;
+        }
     }
     let problems = drain::end(object, client, &live.nodes).await;
     live.problems.extend(problems);
@@ -235,27 +239,29 @@ async fn bring_objects(
     context: &Context<'_>,
     live: &mut Live,
 ) -> bool {
-    let (memory, now) = (&context.memory.objects, context.clock.monotonic());
-    let fingerprint = fingerprint(objects);
-    let were_in_place = |period| {
-        let seen = memory.get(now, period);
-        seen.is_some_and(|seen| *seen == fingerprint)
-    };
-    if were_in_place(OBJECTS_PERIOD) {
+    let (hash, now) = (fingerprint(objects), context.clock.monotonic());
+    if were_in_place(&hash, OBJECTS_PERIOD, context) {
         return true;
     }
     let applied = workload::apply(client, objects).await;
-    let were_ever = were_in_place(Duration::MAX);
+    let were_ever = were_in_place(&hash, Duration::MAX, context);
     if were_ever && !applied.objects.is_empty() {
         let event = restored_objects(&applied.objects);
         context.events.publish(object, &event).await;
     }
-    // A busy API server that leaves a question open is not asked all of them again at once.
+    // Do not repeat every request at once to an API server that was too busy to answer one.
     let are_in_place = (were_ever && applied.is_cut_short()) || settled(applied, live);
     if are_in_place {
-        memory.put(Arc::new(fingerprint), now);
+        context.memory.objects.put(Arc::new(hash), now);
     }
     are_in_place
+}
+
+/// Whether the objects with this hash were in place within the last `period`.
+fn were_in_place(hash: &str, period: Duration, context: &Context<'_>) -> bool {
+    let now = context.clock.monotonic();
+    let seen = context.memory.objects.get(now, period);
+    seen.is_some_and(|seen| seen.as_str() == hash)
 }
 
 /// Signs approved certificate requests of all kubelets: they renew their certificates themselves, and some have joined by hand.
@@ -283,25 +289,28 @@ fn restored_objects(objects: &[String]) -> EventSpec {
     ))
 }
 
-/// Guides to kubeadm remove the taint with `kubectl taint`. Here it comes back, so the event says what to do instead.
-fn restored_taints(marks: &[NodeMarks], before: &[NodeView]) -> Option<EventSpec> {
-    let changed = |marks: &&NodeMarks| {
-        let mut nodes = before.iter();
-        let node = nodes.find(|node| node.name == marks.node.as_str());
-        node.is_some_and(|node| marks.taints_were_changed(node))
+/// Guides to kubeadm remove the taint with `kubectl taint`. Here it comes back, like labels, so events say what to do instead.
+fn restored_marks(marks: &[NodeMarks], before: &[NodeView]) -> Vec<EventSpec> {
+    let nodes = |were_changed: fn(&NodeMarks, &NodeView) -> bool| {
+        let changed = marks.iter().filter(|marks| {
+            let node = before.iter().find(|node| node.name == marks.node.as_str());
+            node.is_some_and(|node| were_changed(marks, node))
+        });
+        let names: Vec<&str> = changed.map(|marks| marks.node.as_str()).collect();
+        (!names.is_empty()).then(|| names.join(", "))
     };
-    let nodes: Vec<&str> = marks
-        .iter()
-        .filter(changed)
-        .map(|marks| marks.node.as_str())
-        .collect();
-    (!nodes.is_empty()).then(|| {
+    let taints = nodes(NodeMarks::taints_were_changed).map(|nodes| {
         EventReason::TaintsRestored.event(format!(
-            "Nodes {} have the taints of the spec again; to change them, set spec.taints, or spec.machines[].taints for \
-             one machine ([]: none)",
-            nodes.join(", ")
+            "Nodes {nodes} have the taints of the spec again; to change them, set spec.taints, or spec.machines[].taints \
+             for one machine ([]: none)"
         ))
-    })
+    });
+    let labels = nodes(NodeMarks::labels_were_changed).map(|nodes| {
+        EventReason::LabelsRestored.event(format!(
+            "Nodes {nodes} have the labels of the spec again; to change or remove one, edit spec.machines[].labels"
+        ))
+    });
+    taints.into_iter().chain(labels).collect()
 }
 
 /// A hash that changes with any of the objects.

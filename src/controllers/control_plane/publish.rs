@@ -48,7 +48,7 @@ pub async fn publish(
     inputs: &Inputs,
     context: &Context<'_>,
 ) -> Result<(Arc<Unchanged<InOrder>>, Vec<NodeName>), Stop<Blocked>> {
-    let mut stored = Stored::new(resolved, observed)?;
+    let mut stored = ControlPlaneSecrets::new(resolved, observed)?;
     let MachineConfigs {
         revisions,
         wanted,
@@ -85,7 +85,7 @@ pub async fn publish(
         wanted,
         agents,
         accounts: Expiring::default(),
-        objects: Expiring::default(),
+        rendered: Expiring::default(),
         expiries: observed.expiries.clone(),
         trust: Trust {
             identity,
@@ -111,7 +111,7 @@ pub async fn publish(
 }
 
 /// A control plane, and what is stored of it in the seed.
-pub struct Stored<'a> {
+pub struct ControlPlaneSecrets<'a> {
     resolved: &'a mut Resolved,
     observed: &'a mut Observed,
     pki: PkiState,
@@ -122,7 +122,7 @@ pub struct Stored<'a> {
     fresh: Vec<FreshLeaf>,
 }
 
-impl<'a> Stored<'a> {
+impl<'a> ControlPlaneSecrets<'a> {
     pub fn new(resolved: &'a mut Resolved, observed: &'a mut Observed) -> Result<Self, Error> {
         let pki = plan::pki_state(observed, &resolved.control_plane, &[]);
         Self::with_pki(pki, resolved, observed)
@@ -202,7 +202,7 @@ impl<'a> Stored<'a> {
     }
 }
 
-impl MachineSecrets for Stored<'_> {
+impl MachineSecrets for ControlPlaneSecrets<'_> {
     fn plan(&self, now: Timestamp) -> Plan {
         plan::plan(&self.facts(now))
     }

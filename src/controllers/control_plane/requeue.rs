@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use super::plan::upgrade::record;
-use super::status::{Facts, Progress};
+use super::progress::Progress;
+use super::status::Facts;
 use crate::conditions::{READY, is_true};
 use crate::controllers::machine_secrets::plan::Blocked;
 use crate::controllers::requeue::{pause, requeue_stalled};
@@ -14,38 +15,37 @@ const SETTLED: Duration = Duration::from_secs(30);
 
 /// Time until the next reconcile. `stable_for` is how long the status has not changed.
 pub fn requeue(facts: &Facts<'_>, status: &ControlPlaneStatus, stable_for: Duration) -> Duration {
-    let published = facts
-        .resolved
-        .map(|resolved| record(&resolved.versions.now));
+    let (resolved, probed) = match facts.progress {
+        Progress::Paused => return Duration::from_secs(600),
+        Progress::Invalid(_, problems) | Progress::Blocked(.., Blocked::Stalled(problems)) => {
+            return requeue_stalled(problems);
+        }
+        Progress::Blocked(.., Blocked::Awaiting(..)) => {
+            return pause(Duration::from_secs(5), stable_for);
+        }
+        Progress::Probed(_, resolved, probed) => (resolved, probed),
+    };
+    let (live, published) = (&probed.live, Some(record(&resolved.versions.now)));
     let before = facts.object.status.as_ref();
     let before = before.and_then(|status| status.version.as_ref());
     // Machines get the next step of an upgrade, or addons have to follow them.
     let goes_on = status.published != published
         || before.is_some_and(|before| Some(before) != status.version.as_ref());
-    match facts.progress {
-        Progress::Paused => Duration::from_secs(600),
-        Progress::Blocked(Blocked::Stalled(problems)) => requeue_stalled(problems),
-        Progress::Blocked(Blocked::Awaiting(..)) => pause(Duration::from_secs(5), stable_for),
-        Progress::Published { .. } if goes_on => Duration::from_secs(1),
-        Progress::Published { live, .. }
-            if !live.leaving.is_empty() || live.leaderless.is_some() =>
-        {
-            pause(Duration::from_secs(2), stable_for)
-        }
-        Progress::Published { rollout: next, .. } if is_true(&status.conditions, READY) => {
-            let phase = status.rollout.as_ref().map(|rollout| rollout.phase);
-            let closed = next.as_ref().and_then(|next| next.closed.as_ref());
-            match (phase, closed) {
-                (Some(RolloutPhase::Rolling), _) => pause(Duration::from_secs(2), stable_for),
-                (Some(RolloutPhase::AwaitingWindow), Some(closed)) => {
-                    SETTLED.min(closed.lasts(facts.now))
-                }
-                _ => SETTLED,
-            }
-        }
-        Progress::Published { live, .. } => {
-            let answers = live.api_servers.values().any(Option::is_some);
-            pause(Duration::from_secs(if answers { 1 } else { 3 }), stable_for)
-        }
+    if goes_on {
+        return Duration::from_secs(1);
+    }
+    if !live.leaving.is_empty() || live.leaderless.is_some() {
+        return pause(Duration::from_secs(2), stable_for);
+    }
+    if !is_true(&status.conditions, READY) {
+        let answers = live.api_servers.values().any(Option::is_some);
+        return pause(Duration::from_secs(if answers { 1 } else { 3 }), stable_for);
+    }
+    let phase = status.rollout.as_ref().map(|rollout| rollout.phase);
+    let next = probed.rollout.as_ref();
+    match (phase, next.and_then(|next| next.closed.as_ref())) {
+        (Some(RolloutPhase::Rolling), _) => pause(Duration::from_secs(2), stable_for),
+        (Some(RolloutPhase::AwaitingWindow), Some(closed)) => SETTLED.min(closed.lasts(facts.now)),
+        _ => SETTLED,
     }
 }

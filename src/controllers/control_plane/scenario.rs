@@ -20,10 +20,10 @@ use super::live::Live;
 use super::observe::Observed;
 use super::plan::rollout::{restarting, restarts};
 use super::plan::upgrade::{record, with_published};
-use super::publish::{Stored, leaving};
+use super::progress::{Next, Probed, Progress};
+use super::publish::{ControlPlaneSecrets, leaving};
 use super::requeue::requeue;
-use super::status::{self, Next, Progress};
-use super::{etcd, plan};
+use super::{etcd, plan, status};
 use crate::controllers::machine_secrets::plan::{Blocked, Revisions};
 use crate::controllers::owned_secrets::{is_nobody_elses, without_false_leftovers};
 use crate::controllers::references::digest;
@@ -83,7 +83,7 @@ const PERIOD: i64 = 600;
 pub fn reconcile(object: Arc<ControlPlane>, world: &mut World) -> Duration {
     if object.spec.paused == Some(true) {
         pause_etcd(&object, &mut world.seed);
-        return update_status(&object, None, None, &Progress::Paused, world);
+        return update_status(&object, &Progress::Paused, world);
     }
     let mut observed = observe(&object, &world.seed);
     let settled = unchanged(&observed, world);
@@ -103,8 +103,8 @@ pub fn reconcile(object: Arc<ControlPlane>, world: &mut World) -> Duration {
     let mut resolved = match found {
         Ok(resolved) => resolved,
         Err(problems) => {
-            let progress = Progress::Blocked(Blocked::Stalled(problems));
-            return update_status(&object, None, Some(&observed), &progress, world);
+            let progress = Progress::Invalid(&observed, problems);
+            return update_status(&object, &progress, world);
         }
     };
     resolved.follow(&object, observed.etcd.as_ref());
@@ -128,15 +128,16 @@ pub fn reconcile(object: Arc<ControlPlane>, world: &mut World) -> Duration {
             let etcd = observed.etcd.as_ref().filter(|_| is_stacked);
             let rollout = roll_out(&object, &resolved, etcd, &live, &settled, world);
             bring(restarts(&object), &resolved, &settled, etcd, &live, world);
-            Progress::Published {
-                live: Box::new(live),
+            let probed = Probed {
+                live,
                 held: settled.held,
                 rollout: Some(Box::new(rollout)),
-            }
+            };
+            Progress::Probed(&observed, &resolved, Box::new(probed))
         }
-        Err(blocked) => Progress::Blocked(blocked),
+        Err(blocked) => Progress::Blocked(&observed, &resolved, blocked),
     };
-    update_status(&object, Some(&resolved), Some(&observed), &progress, world)
+    update_status(&object, &progress, world)
 }
 
 /// The result of the last plan, if its inputs are unchanged.
@@ -205,7 +206,7 @@ fn publish(
     let last = world.known.pki.entry(name.clone()).or_default();
     let secrets = plan::pki_secrets(observed, &resolved.control_plane);
     let pki = last.result(secrets, |secrets| PkiState::read(name, secrets));
-    let mut stored = Stored::with_pki(pki, resolved, observed).unwrap();
+    let mut stored = ControlPlaneSecrets::with_pki(pki, resolved, observed).unwrap();
     let published = writer::publish(&mut stored, &mut world.seed)?;
     let (to_release, held) = leaving(observed, &resolved.control_plane);
     let settled = Settled {
@@ -343,14 +344,12 @@ fn bring(
     }
 }
 
-fn update_status(
-    object: &ControlPlane,
-    resolved: Option<&Resolved>,
-    observed: Option<&Observed>,
-    progress: &Progress,
-    world: &mut World,
-) -> Duration {
-    let facts = status::Facts::new(object, resolved, observed, progress, world.seed.now);
+fn update_status(object: &ControlPlane, progress: &Progress<'_>, world: &mut World) -> Duration {
+    let facts = status::Facts {
+        object,
+        progress,
+        now: world.seed.now,
+    };
     let (said, events) = status::status(&facts);
     let before = object.status.clone().unwrap_or_default();
     world.tell(

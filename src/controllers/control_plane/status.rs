@@ -7,8 +7,8 @@ use kube::ResourceExt;
 
 use super::live::Live;
 use super::machine_rows::{awaited, is_in_use, row, why_held};
-use super::observe::Observed;
 use super::plan::upgrade::{api_server_version, record, status_version};
+use super::progress::{Probed, Progress};
 use super::up_to_date::up_to_date;
 use crate::conditions::{
     AGENTS_CONNECTED, AVAILABLE, CERTIFICATES_VALID, Conditions, ETCD_HEALTHY,
@@ -18,12 +18,11 @@ use crate::conditions::{
 use crate::controllers::agent_status::{agents_connected, in_use, of_kubelets, with_answers};
 use crate::controllers::machine_secrets::plan::Blocked;
 use crate::controllers::write_status::{Fence, count};
-use crate::crd::{AdoptedSecret, ControlPlane, ControlPlaneStatus, EtcdCluster, MachineStatus};
-use crate::domain::{self, KubeVersion, Machine, NodeName};
+use crate::crd::{ControlPlane, ControlPlaneStatus, EtcdCluster, MachineStatus};
+use crate::domain::{KubeVersion, Machine};
 use crate::kube_ext::events::EventSpec;
 use crate::objects::{adopted, ledger, names};
 use crate::resolve::control_plane::Resolved;
-use crate::rollout::{Closed, Decision, Upgrade};
 use crate::versions;
 
 const TYPES: &[&str] = &[
@@ -45,60 +44,11 @@ const SPARE_BY_ORDER: &str =
 const IN_USE: &str = "to keep the cluster that runs there, delete this ControlPlane and restore the earlier one with \
                       its Secrets and ledger; to give that cluster up, boot its machines from the new Secrets";
 
-/// How far a reconcile got.
-pub enum Progress {
-    /// The object is paused, so nothing was checked.
-    Paused,
-    /// Some machine configs are missing or out of date.
-    Blocked(Blocked),
-    /// The machine configs are published, and the machines have been asked.
-    Published {
-        live: Box<Live>,
-        /// Machines that serve although their release is requested.
-        held: Vec<NodeName>,
-        /// `None`: the status keeps what it says.
-        rollout: Option<Box<Next>>,
-    },
-}
-
-/// The next step of a rollout, and of an upgrade to a later minor release.
-pub struct Next {
-    pub decision: Decision,
-    pub upgrade: Option<Upgrade>,
-    pub closed: Option<Closed>,
-}
-
 /// Everything that the status is built from.
 pub struct Facts<'a> {
     pub object: &'a ControlPlane,
-    pub resolved: Option<&'a Resolved>,
-    pub etcd: Option<&'a EtcdCluster>,
-    pub expiries: Option<&'a BTreeMap<String, Timestamp>>,
-    /// `None`: the status keeps what it says.
-    pub adopted: Option<&'a [AdoptedSecret]>,
-    pub progress: &'a Progress,
+    pub progress: &'a Progress<'a>,
     pub now: Timestamp,
-}
-
-impl<'a> Facts<'a> {
-    /// Without `resolved` or `observed`, the status keeps what it says about them.
-    pub fn new(
-        object: &'a ControlPlane,
-        resolved: Option<&'a Resolved>,
-        observed: Option<&'a Observed>,
-        progress: &'a Progress,
-        now: Timestamp,
-    ) -> Self {
-        Self {
-            object,
-            resolved,
-            etcd: observed.and_then(|observed| observed.etcd.as_ref()),
-            expiries: observed.map(|observed| &observed.expiries),
-            adopted: observed.and_then(|observed| observed.adopted.as_deref()),
-            progress,
-            now,
-        }
-    }
 }
 
 /// The desired status, and events about what has changed.
@@ -113,26 +63,28 @@ pub fn status(facts: &Facts<'_>) -> (ControlPlaneStatus, Vec<EventSpec>) {
         ..stored
     };
     status.selector = Some(names::machine_config_selector(&facts.object.name_any()));
-    if let Some(resolved) = facts.resolved {
+    let (observed, cluster) = (facts.progress.observed(), facts.progress.etcd());
+    if let Some(resolved) = facts.progress.resolved() {
         of_the_spec(&mut status, resolved);
     }
-    if let Some(etcd) = facts.etcd.and_then(|etcd| etcd.status.as_ref()) {
-        status.etcd_cluster = facts.etcd.map(ResourceExt::name_any);
+    if let Some(etcd) = cluster.and_then(|etcd| etcd.status.as_ref()) {
+        status.etcd_cluster = cluster.map(ResourceExt::name_any);
         let voters = etcd.replicas.unwrap_or(0);
         status.etcd_members = Some(format!("{}/{voters}", etcd.ready_replicas.unwrap_or(0)));
     }
-    if let Some((name, expiry)) = facts.expiries.and_then(first_to_expire) {
+    if let Some((name, expiry)) = observed.and_then(|seen| first_to_expire(&seen.expiries)) {
         let certificates = status.certificates.get_or_insert_default();
         certificates.earliest_expiry = Some(expiry.to_string());
         certificates.earliest_expiry_of = Some(name.clone());
     }
     let before = status.certificates.clone().unwrap_or_default().adopted;
-    if let Some(now) = facts.adopted.filter(|now| **now != before) {
+    let found = observed.and_then(|observed| observed.adopted.as_deref());
+    if let Some(now) = found.filter(|now| **now != before) {
         status.certificates.get_or_insert_default().adopted = now.to_vec();
         events.extend(adopted::event(&before, now));
     }
-    if let Some(resolved) = facts.resolved {
-        of_the_machines(&mut status, facts, &resolved.control_plane);
+    if let Progress::Probed(_, resolved, probed) = facts.progress {
+        of_the_machines(&mut status, facts, resolved, probed);
     }
     let ready = status.ready_replicas.unwrap_or(0);
     status.ready_machines = Some(format!("{ready}/{}", facts.object.spec.replicas));
@@ -162,25 +114,19 @@ fn of_the_spec(status: &mut ControlPlaneStatus, resolved: &Resolved) {
 fn of_the_machines(
     status: &mut ControlPlaneStatus,
     facts: &Facts<'_>,
-    control_plane: &domain::ControlPlane,
+    resolved: &Resolved,
+    probed: &Probed,
 ) {
-    let Progress::Published {
-        live,
-        held,
-        rollout,
-    } = facts.progress
-    else {
-        return;
-    };
-    let next = rollout.as_ref();
+    let (control_plane, live) = (&resolved.control_plane, &probed.live);
+    let next = probed.rollout.as_ref();
     let next = next.and_then(|next| next.decision.record.as_ref());
     let stacked = control_plane.etcd.stacked().is_some();
-    let etcd = facts.etcd.filter(|_| stacked);
+    let etcd = facts.progress.etcd().filter(|_| stacked);
     let stored = &status.machines;
     let serving = control_plane.machines.iter().map(|machine| {
         let row = row(machine, control_plane, live, etcd);
         let mut row = with_answers(row, &machine.name, &live.answers, stored, facts.now);
-        if held.contains(&machine.name) {
+        if probed.held.contains(&machine.name) {
             row.message = Some(why_held(&machine.name, next));
         }
         row
@@ -193,12 +139,11 @@ fn of_the_machines(
         ..MachineStatus::default()
     });
     status.machines = serving.chain(spare).collect();
-    if let Some(next) = rollout {
+    if let Some(next) = &probed.rollout {
         status.rollout.clone_from(&next.decision.record);
     }
-    let next = upgrade(facts.progress).map(|upgrade| &upgrade.next);
-    let next = next.or(facts.resolved.map(|resolved| &resolved.versions.now));
-    status.published = next.map(record);
+    let next = probed.upgrade().map(|upgrade| &upgrade.next);
+    status.published = Some(record(next.unwrap_or(&resolved.versions.now)));
     let running = status_version(facts.object, control_plane, live);
     status.version = running.map(|version| version.to_string());
     let ahead = api_server_version(facts.object, control_plane, running, live);
@@ -207,14 +152,6 @@ fn of_the_machines(
         live.is_ready(&machine.name) && live.node(&machine.name).is_some_and(|node| node.ready)
     };
     status.ready_replicas = Some(count(control_plane.machines.iter().filter(ready).count()));
-}
-
-/// What is left of an upgrade to a later minor release.
-fn upgrade(progress: &Progress) -> Option<&Upgrade> {
-    match progress {
-        Progress::Published { rollout, .. } => rollout.as_ref()?.upgrade.as_ref(),
-        Progress::Paused | Progress::Blocked(_) => None,
-    }
 }
 
 fn conditions(facts: &Facts<'_>, stored: &ControlPlaneStatus) -> Conditions {
@@ -226,33 +163,35 @@ fn conditions(facts: &Facts<'_>, stored: &ControlPlaneStatus) -> Conditions {
     conditions.keep(&stored.conditions);
     conditions.set(PAUSED, false, Reason::NotPaused, "");
     conditions.set(STALLED, false, Reason::NotStalled, "");
-    if let Some(expiries) = facts.expiries {
-        let mut expiries = expiries.clone();
-        if let Progress::Published { live, .. } = facts.progress {
-            expiries.extend(in_use(&live.answers));
-            if let Some(Resolved { control_plane, .. }) = facts.resolved {
-                expiries.extend(of_kubelets(&live.answers, control_plane));
-            }
+    if let Some(observed) = facts.progress.observed() {
+        let mut expiries = observed.expiries.clone();
+        if let Progress::Probed(_, resolved, probed) = facts.progress {
+            expiries.extend(in_use(&probed.live.answers));
+            expiries.extend(of_kubelets(&probed.live.answers, &resolved.control_plane));
         }
         let known = stored.certificates.as_ref();
         let known = known.map(|certificates| &certificates.adopted[..]);
-        let adopted = facts.adopted.or(known).unwrap_or_default();
+        let adopted = observed.adopted.as_deref().or(known).unwrap_or_default();
         conditions.set_certificates(&expiries, adopted::lasting(adopted), facts.now);
     }
-    if facts.resolved.is_none() {
+    if facts.progress.resolved().is_none() {
         conditions.set_unrenewed(&recorded_expiry(stored), facts.now);
     }
     match facts.progress {
         Progress::Paused => conditions.set_paused(),
-        Progress::Blocked(Blocked::Stalled(problems)) => conditions.set_stalled(problems),
-        Progress::Blocked(Blocked::Awaiting(reason, text)) => {
+        Progress::Invalid(_, problems) | Progress::Blocked(.., Blocked::Stalled(problems)) => {
+            conditions.set_stalled(problems)
+        }
+        Progress::Blocked(.., Blocked::Awaiting(reason, text)) => {
             conditions.set_awaiting(*reason, text);
             if *reason == Reason::AwaitingEtcdCluster {
                 let text = format!("waiting for {text}");
                 conditions.set(ETCD_HEALTHY, false, *reason, text);
             }
         }
-        Progress::Published { live, .. } => published(&mut conditions, facts, stored, live),
+        Progress::Probed(_, resolved, probed) => {
+            published(&mut conditions, facts, resolved, probed)
+        }
     }
     conditions.set_ready(&[
         MACHINE_CONFIGS_PUBLISHED,
@@ -272,31 +211,22 @@ fn recorded_expiry(stored: &ControlPlaneStatus) -> BTreeMap<String, Timestamp> {
     first.into_iter().collect()
 }
 
-fn published(
-    conditions: &mut Conditions,
-    facts: &Facts<'_>,
-    stored: &ControlPlaneStatus,
-    live: &Live,
-) {
-    // Nothing is published before the spec is resolved.
-    let Some(Resolved { control_plane, .. }) = facts.resolved else {
-        return;
-    };
+fn published(conditions: &mut Conditions, facts: &Facts<'_>, resolved: &Resolved, probed: &Probed) {
+    let (control_plane, live) = (&resolved.control_plane, &probed.live);
+    let (stored, etcd) = (facts.object.status.as_ref(), facts.progress.etcd());
     let text = of_a_newer_patch(control_plane.version);
     conditions.set(MACHINE_CONFIGS_PUBLISHED, true, Reason::AsDesired, text);
     etcd_health(conditions, facts, live);
     agents_connected(conditions, &live.answers.agents);
-    up_to_date(conditions, control_plane, live, upgrade(facts.progress));
+    up_to_date(conditions, control_plane, live, probed.upgrade());
     let mut lacking: Vec<String> = lacking(&control_plane.machines, live);
-    let members = facts
-        .etcd
-        .filter(|_| control_plane.etcd.stacked().is_some());
+    let members = etcd.filter(|_| control_plane.etcd.stacked().is_some());
     let mut machines = control_plane.machines.iter();
     let in_use = machines.any(|machine| is_in_use(machine, live, members));
     lacking.extend(in_use.then(|| IN_USE.to_owned()));
     let draining =
         || (!live.leaving.is_empty()).then(|| (Reason::Draining, live.leaving.join("; ")));
-    let changing = changing(facts.etcd).or_else(draining);
+    let changing = changing(etcd).or_else(draining);
     lacking.extend(changing.iter().map(|(_, text)| text.clone()));
     let text = lacking.join("; ");
     let reason = if lacking.is_empty() {
@@ -305,7 +235,7 @@ fn published(
         Reason::MachinesInUse
     } else if let Some((reason, _)) = changing {
         reason
-    } else if stored.version.is_some() {
+    } else if stored.is_some_and(|stored| stored.version.is_some()) {
         Reason::Degraded
     } else if live.api_servers.values().all(Option::is_none) {
         Reason::AwaitingMachines
@@ -327,12 +257,8 @@ fn published(
 /// A note if a patch release is newer than this release of Seedbed knows, else empty.
 fn of_a_newer_patch(version: KubeVersion) -> String {
     versions::newest_known(version).map_or_else(String::new, |known| {
-        let later = match versions::release(version) == versions::release(known) {
-            true => "",
-            false => " and what is known to have changed since",
-        };
         format!(
-            "{version} is newer than this release of Seedbed knows: machines get what kubeadm {known} writes{later}, with \
+            "{version} is newer than this release of Seedbed knows: machines get what kubeadm {known} writes, with \
              images of {version}; see that its etcd and CoreDNS tags are right, or set them"
         )
     })
@@ -384,7 +310,7 @@ fn etcd_health(conditions: &mut Conditions, facts: &Facts<'_>, live: &Live) {
             conditions.set(ETCD_HEALTHY, State::Unknown, Reason::NoApiServer, text);
         };
     }
-    let status = facts.etcd.and_then(|etcd| etcd.status.as_ref());
+    let status = facts.progress.etcd().and_then(|etcd| etcd.status.as_ref());
     let said = status.and_then(|s| s.conditions.iter().find(|c| c.type_ == ETCD_HEALTHY));
     let Some(said) = said else { return };
     conditions.adopt(ETCD_HEALTHY, said);

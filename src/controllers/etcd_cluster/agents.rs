@@ -22,7 +22,7 @@ use crate::objects::marks::Mark;
 use crate::rollout::{self, Act, MachineAnswers, TlsServer, newest_shown, next_to_reload};
 
 /// Decides which machine is changed next, and acts on that once it is on record.
-pub async fn look_after(
+pub async fn roll_out(
     observed: &Observed,
     found: &InOrder,
     permit: &mut Permit,

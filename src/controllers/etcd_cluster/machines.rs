@@ -139,7 +139,7 @@ async fn publish_all(
         Ok(cluster) => cluster,
         Err(problems) => return Ok((Machines::stalled(object, problems, &secrets), None)),
     };
-    let mut stored = Stored::new(object, &cluster, secrets)?;
+    let mut stored = EtcdSecrets::new(object, &cluster, secrets)?;
     let published = match publish(&mut stored, object, context).await {
         Ok(configs) => stored.published(configs),
         Err(Stop::At(blocked)) => return Ok((stored.summary(Some(blocked)), None)),
@@ -221,7 +221,7 @@ async fn secrets(
 }
 
 /// An EtcdCluster on its own machines, with its stored Secrets.
-pub struct Stored<'a> {
+pub struct EtcdSecrets<'a> {
     object: &'a crd::EtcdCluster,
     cluster: &'a EtcdCluster,
     owner: OwnerReference,
@@ -230,7 +230,7 @@ pub struct Stored<'a> {
     pki: PkiState,
 }
 
-impl<'a> Stored<'a> {
+impl<'a> EtcdSecrets<'a> {
     pub fn new(
         object: &'a crd::EtcdCluster,
         cluster: &'a EtcdCluster,
@@ -311,7 +311,7 @@ impl<'a> Stored<'a> {
     }
 }
 
-impl MachineSecrets for Stored<'_> {
+impl MachineSecrets for EtcdSecrets<'_> {
     fn plan(&self, now: Timestamp) -> Plan {
         plan(&Facts {
             object: self.object,

@@ -84,7 +84,7 @@ pub async fn reconcile(
         (machines, found) = (Some(stored.0), stored.1);
     }
     if let Some((machines, found)) = machines.as_mut().zip(found) {
-        let live = agents::look_after(&observed, &found.found, permit, context);
+        let live = agents::roll_out(&observed, &found.found, permit, context);
         machines.live = Some(Box::pin(live).await?);
     }
     let machines = machines.as_ref();
@@ -94,7 +94,7 @@ pub async fn reconcile(
     }
     if let Some(machines) = machines.filter(|machines| machines.holds_membership()) {
         let cluster = &*observed.cluster;
-        let said = status::own::held(cluster, machines, context.clock.now());
+        let said = status::standalone::held(cluster, machines, context.clock.now());
         let stored = cluster.status.as_ref();
         write_status(cluster, stored, &said, Fence::ResourceVersion, context).await?;
         return Ok(HELD_PERIOD);

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use kube::ResourceExt;
 
-use self::agents::look_after;
+use self::agents::roll_out;
 use self::keyspaces::change_access;
 pub use self::machines::Settled;
 use self::machines::reconcile_machines;
@@ -57,11 +57,11 @@ pub fn reconcile(cluster: &Arc<EtcdCluster>, world: &mut World) -> Duration {
         (machines, published) = (Some(stored.0), stored.1);
     }
     if let Some((machines, published)) = machines.as_mut().zip(published) {
-        machines.live = Some(look_after(&observed, &published, world));
+        machines.live = Some(roll_out(&observed, &published, world));
     }
     let machines = machines.as_ref();
     if let Some(machines) = machines.filter(|machines| machines.holds_membership()) {
-        let said = status::own::held(cluster, machines, world.seed.now);
+        let said = status::standalone::held(cluster, machines, world.seed.now);
         write_status(cluster, said, world);
         return HELD_PERIOD;
     }

@@ -2,8 +2,8 @@
 
 mod machines;
 mod members;
-pub mod own;
 mod progress;
+pub mod standalone;
 
 use jiff::Timestamp;
 use kube::ResourceExt;
@@ -50,11 +50,11 @@ pub fn status(
     let mut conditions = conditions(observed, plan, &stored);
     conditions.set_ready(&[AVAILABLE, ETCD_HEALTHY]);
     if let Some(machines) = machines {
-        own::add(&mut conditions, cluster, machines, now);
+        standalone::add(&mut conditions, cluster, machines, now);
         if let Some(keyspaces) = &plan.keyspaces {
-            own::keyspaces(&mut conditions, keyspaces);
+            standalone::keyspaces(&mut conditions, keyspaces);
         }
-        own::set_ready(&mut conditions);
+        standalone::set_ready(&mut conditions);
     }
     let mut events = conditions.events(&stored.conditions);
     let membership = plan.members.membership();
@@ -63,7 +63,10 @@ pub fn status(
         .ledger
         .as_ref()
         .map_or(&[][..], |ledger| &ledger.keyspaces);
-    events.extend(own::keyspace_events(keyspaces, &plan.ledger.keyspaces));
+    events.extend(standalone::keyspace_events(
+        keyspaces,
+        &plan.ledger.keyspaces,
+    ));
     let adopted = machines.and_then(|machines| machines.adopted.clone());
     let adopted = adopted.unwrap_or_else(|| stored.adopted.clone());
     events.extend(adopted::event(&stored.adopted, &adopted));
@@ -136,7 +139,7 @@ fn steps(membership: &Membership) -> impl Iterator<Item = EventSpec> {
 pub fn paused(cluster: &EtcdCluster, now: Timestamp) -> (EtcdClusterStatus, Vec<EventSpec>) {
     let mut conditions = Conditions::unknown(TYPES);
     if owner(cluster).is_none() {
-        conditions.extend(own::unknown(cluster));
+        conditions.extend(standalone::unknown(cluster));
     }
     conditions.set_paused();
     conditions.set_ready(&[]);

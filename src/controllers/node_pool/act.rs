@@ -12,7 +12,7 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
 use super::observe::Observed;
-use super::plan::{Answer, Change, Publication, is_labelled};
+use super::plan::{Answer, Publication, TokenChange, is_labelled};
 use super::secrets::{PoolSecretMaker, machine_of};
 use crate::bounds::Bound;
 use crate::conditions::EventReason;
@@ -34,7 +34,7 @@ use crate::tokens::format::{self, Live};
 use crate::tokens::issue::{NoRandom, issue};
 use crate::tokens::plan::{Ensure, renew};
 use crate::tokens::request::Request;
-use crate::tokens::{Approval, SHARED, Stored, Token};
+use crate::tokens::{Approval, PoolTokens, SHARED, Token};
 use crate::workload;
 
 /// Concurrent writes of one batch.
@@ -76,7 +76,11 @@ impl Actor<'_> {
     }
 
     /// Generates new tokens, and stores them with the granted requests.
-    pub async fn store(&mut self, stored: &Stored, change: Change) -> Result<Stored, Error> {
+    pub async fn store(
+        &mut self,
+        stored: &PoolTokens,
+        change: TokenChange,
+    ) -> Result<PoolTokens, Error> {
         let (pool, workload) = (&self.pool.name, &*self.workload);
         let next = with_change(stored, change, issue, pool, workload, self.now);
         let next = next.map_err(|error| Error::Bug(error.to_string()))?;
@@ -85,7 +89,7 @@ impl Actor<'_> {
     }
 
     /// Creates or replaces the Secret with the tokens.
-    pub async fn write_stored(&mut self, stored: &Stored) -> Result<(), Error> {
+    pub async fn write_stored(&mut self, stored: &PoolTokens) -> Result<(), Error> {
         let bug = |error: crate::tokens::stored::StoredError| Error::Bug(error.to_string());
         let desired = self.maker().tokens(stored).map_err(bug)?;
         let name = self.maker().tokens_name();
@@ -266,13 +270,13 @@ impl Actor<'_> {
 
 /// Adds new tokens, each made by `issue`, and the granted requests to the stored ones.
 pub fn with_change(
-    stored: &Stored,
-    change: Change,
+    stored: &PoolTokens,
+    change: TokenChange,
     mut issue: impl FnMut() -> Result<Token, NoRandom>,
     pool: &str,
     workload: &WorkloadView,
     now: Timestamp,
-) -> Result<Stored, NoRandom> {
+) -> Result<PoolTokens, NoRandom> {
     let mut next = stored.clone();
     for (slot, renewal) in change.renew {
         renew(&mut next, &slot, renewal, issue()?, now);

@@ -22,7 +22,7 @@ use crate::controllers::machine_secrets::plan::Blocked;
 use crate::controllers::owned_secrets::owner_reference;
 use crate::domain::{self, Problem};
 use crate::kube_ext::call::CallError;
-use crate::tokens::Stored;
+use crate::tokens::PoolTokens;
 
 /// How long machine configs that were in place are not rendered again.
 const CONFIGS_PERIOD: Duration = Duration::from_secs(12 * 3600);
@@ -165,7 +165,7 @@ pub fn unfinished() -> Blocked {
 async fn advance(
     next: Next,
     actor: &mut act::Actor<'_>,
-    stored: &mut Stored,
+    stored: &mut PoolTokens,
     claimed: &mut BTreeMap<String, Problem>,
 ) -> Result<bool, Stop<CallError>> {
     let context = actor.context;
@@ -206,7 +206,7 @@ async fn advance(
 async fn batch(
     next: Next,
     actor: &mut act::Actor<'_>,
-    stored: &mut Stored,
+    stored: &mut PoolTokens,
 ) -> Result<(), Stop<CallError>> {
     match next {
         Next::Store(change) => *stored = actor.store(stored, change).await?,

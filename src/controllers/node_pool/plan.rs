@@ -38,7 +38,7 @@ use crate::crd::{ChangingWorker, NodePoolStatus, WorkerStatus};
 use crate::domain::{NodePool, Problem};
 use crate::objects::names;
 use crate::tokens::plan::{self as tokens, Ensure, Renewal, Steps};
-use crate::tokens::{Approval, SHARED, Stored};
+use crate::tokens::{Approval, PoolTokens, SHARED};
 use crate::workload::is_cordoned_by_us;
 
 /// How long a Node is left alone that the pool's status does not know: the seed may have been restored from a backup that is
@@ -48,7 +48,7 @@ const REST_UNKNOWN: SignedDuration = SignedDuration::from_hours(1);
 /// The next batch.
 pub enum Next {
     /// Store new tokens and granted requests.
-    Store(Change),
+    Store(TokenChange),
     /// Create or extend tokens in the workload cluster.
     Ensure(Vec<Ensure>),
     /// Issue certificates for agents, and store them.
@@ -62,7 +62,7 @@ pub enum Next {
     /// Delete tokens from the workload cluster.
     Revoke(Vec<String>),
     /// Store the tokens without those that are no longer needed.
-    Forget(Stored),
+    Forget(PoolTokens),
     /// Mark machines as released: they may be taken away.
     Release(Vec<Secret>),
     /// Only a person can help.
@@ -73,7 +73,7 @@ pub enum Next {
 
 /// What is added to the stored tokens.
 #[derive(Default)]
-pub struct Change {
+pub struct TokenChange {
     pub renew: BTreeMap<String, Renewal>,
     /// Slot, Node and granted request.
     pub granted: Vec<(String, String, Approval)>,
@@ -104,7 +104,7 @@ pub struct Facts<'a> {
     pub owner: &'a OwnerReference,
     /// Certificate of the cluster CA, or a bundle.
     pub ca_pem: &'a str,
-    pub stored: &'a Stored,
+    pub stored: &'a PoolTokens,
     pub workload: &'a WorkloadView,
     /// Slots whose Secret belongs to somebody else, each with the problem to report.
     pub claimed: &'a BTreeMap<String, Problem>,
@@ -123,7 +123,7 @@ impl<'a> Facts<'a> {
     pub fn of_new(observed: &'a Observed, pool: &'a NodePool, workload: &'a WorkloadView) -> Self {
         use std::sync::LazyLock;
         static OWNER: LazyLock<OwnerReference> = LazyLock::new(OwnerReference::default);
-        static STORED: LazyLock<Stored> = LazyLock::new(Stored::default);
+        static STORED: LazyLock<PoolTokens> = LazyLock::new(PoolTokens::default);
         static CLAIMED: BTreeMap<String, Problem> = BTreeMap::new();
         Self {
             observed,
@@ -168,7 +168,7 @@ pub fn plan(facts: &Facts<'_>) -> Next {
         return Next::Stalled(vec![problem]);
     }
     if !renew.is_empty() || !granted.is_empty() || facts.remembers_joined() {
-        return Next::Store(Change { renew, granted });
+        return Next::Store(TokenChange { renew, granted });
     }
     if !ensure.is_empty() {
         return Next::Ensure(ensure);
@@ -224,7 +224,7 @@ fn without_stray_tokens(
     problems: Vec<Problem>,
     ensure: Vec<Ensure>,
     revoke: Vec<String>,
-    forget: Option<Stored>,
+    forget: Option<PoolTokens>,
 ) -> Next {
     match forget {
         _ if !ensure.is_empty() => Next::Ensure(ensure),

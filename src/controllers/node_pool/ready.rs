@@ -14,13 +14,13 @@ use crate::domain::{self, Problem, ProblemReason, show};
 use crate::kube_ext::owner::is_of_predecessor;
 use crate::pki::state::FoundCa;
 use crate::pki::{Ca, secret_names};
-use crate::tokens::{SHARED, Stored};
+use crate::tokens::{PoolTokens, SHARED};
 
 /// What a pool needs to act.
 pub struct Ready {
     /// Certificate of the cluster CA.
     pub ca_pem: String,
-    pub stored: Stored,
+    pub stored: PoolTokens,
     /// Slots whose Secret belongs to somebody else. If there are any, the pool has stored tokens, which may have to be revoked.
     pub claimed: BTreeMap<String, Problem>,
     /// Listed machines that are left to others, and why. The pool goes on without them.
@@ -159,10 +159,10 @@ fn lacks_release(control_plane: &ControlPlane) -> bool {
 }
 
 /// The tokens that are stored in the seed.
-fn stored(observed: &Observed, pool: &domain::NodePool) -> Result<Stored, Problem> {
+fn stored(observed: &Observed, pool: &domain::NodePool) -> Result<PoolTokens, Problem> {
     let name = crate::objects::names::pool_tokens(&pool.cluster.name, &pool.name);
     let Some(secret) = observed.secrets.get(&name) else {
-        return Ok(Stored::default());
+        return Ok(PoolTokens::default());
     };
     secrets::read_stored(secret).ok_or_else(|| {
         let text = format!("Secret {name} {}", crate::tokens::stored::StoredError);

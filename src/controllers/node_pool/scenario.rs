@@ -40,7 +40,7 @@ use crate::objects::names;
 use crate::pki::state::FoundCa;
 use crate::pki::{Ca, issue, secret_names};
 use crate::resolve::node_pool::references;
-use crate::tokens::{Stored, Token, format};
+use crate::tokens::{PoolTokens, Token, format};
 
 /// Reconciles one NodePool. Returns the requeue time.
 pub fn reconcile(object: Arc<NodePool>, world: &mut World) -> Duration {
@@ -208,7 +208,7 @@ fn settle(facts: &Facts<'_>, settled: Box<Settled>, world: &mut World) -> Live {
 fn view(
     observed: &Observed,
     pool: &domain::NodePool,
-    stored: &Stored,
+    stored: &PoolTokens,
     world: &mut World,
 ) -> WorkloadView {
     let uid = observed.control_plane.as_ref().and_then(ResourceExt::uid);
@@ -261,7 +261,7 @@ struct Actor<'a> {
 
 impl Actor<'_> {
     /// Carries out one batch. Fails if somebody else has the name of a Secret.
-    fn advance(&mut self, next: Next, stored: &mut Stored) -> Result<(), Error> {
+    fn advance(&mut self, next: Next, stored: &mut PoolTokens) -> Result<(), Error> {
         let pool = self.maker.pool;
         match next {
             Next::Store(change) => {
@@ -349,7 +349,7 @@ impl Actor<'_> {
         self.world.seed.say(text);
     }
 
-    fn store(&mut self, stored: &Stored) -> Result<(), Error> {
+    fn store(&mut self, stored: &PoolTokens) -> Result<(), Error> {
         let desired = self.maker.tokens(stored).unwrap();
         let before = self.observed.secrets.get(&self.maker.tokens_name());
         let stored = before.cloned();

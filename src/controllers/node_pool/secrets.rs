@@ -16,7 +16,7 @@ use crate::objects::secrets::{config_content, owned_secret};
 use crate::pki::state::{SecretData, machine_data};
 use crate::pki::{KeyPair, Leaf, MachinePki};
 use crate::tokens::stored::StoredError;
-use crate::tokens::{SHARED, Stored, Token};
+use crate::tokens::{PoolTokens, SHARED, Token};
 
 /// What all Secrets of one pool share.
 #[derive(Clone, Copy)]
@@ -42,7 +42,7 @@ impl PoolSecretMaker<'_> {
     }
 
     /// The Secret with the tokens.
-    pub fn tokens(&self, stored: &Stored) -> Result<Secret, StoredError> {
+    pub fn tokens(&self, stored: &PoolTokens) -> Result<Secret, StoredError> {
         let text = stored.write()?;
         let data = BTreeMap::from([(names::TOKENS_KEY.to_owned(), ByteString(text.to_vec()))]);
         Ok(self.secret(self.tokens_name(), None, names::CONTENT_TOKENS, data))
@@ -99,9 +99,9 @@ impl PoolSecretMaker<'_> {
 }
 
 /// The tokens in a Secret; `None` when they cannot be read.
-pub fn read_stored(secret: &Secret) -> Option<Stored> {
+pub fn read_stored(secret: &Secret) -> Option<PoolTokens> {
     let data = secret.data.as_ref()?.get(names::TOKENS_KEY)?;
-    Stored::read(&data.0).ok()
+    PoolTokens::read(&data.0).ok()
 }
 
 /// The public ID of the token in stored user data.

@@ -22,7 +22,7 @@ use crate::kube_ext::call::{CallError, within};
 use crate::kube_ext::read::get_opt;
 use crate::objects::names;
 use crate::tokens::request::Request;
-use crate::tokens::{Stored, serving};
+use crate::tokens::{PoolTokens, serving};
 use crate::workload::client::CALL_DEADLINE;
 use crate::workload::pages::{Lightest, is_too_large, listed, pages};
 
@@ -81,7 +81,7 @@ pub async fn nodes(
     workload: &WorkloadView,
     pool: &NodePool,
     observed: &Observed,
-    stored: &Stored,
+    stored: &PoolTokens,
     context: &Context,
 ) -> Result<Nodes, CallError> {
     let api: Api<Node> = Api::all(client.clone());
@@ -145,7 +145,7 @@ fn unlabelled(
     workload: &WorkloadView,
     pool: &NodePool,
     observed: &Observed,
-    stored: &Stored,
+    stored: &PoolTokens,
     known: &BTreeSet<String>,
 ) -> Vec<String> {
     let mut others = asked_names(&workload.requests, stored);

@@ -20,7 +20,7 @@ use crate::objects::names;
 use crate::pki::inventory::OperatorIdentity;
 use crate::pki::state::FoundCa;
 use crate::pki::{Authority, Ca};
-use crate::tokens::Stored;
+use crate::tokens::PoolTokens;
 use crate::tokens::format::Live;
 use crate::tokens::request::Request;
 use crate::workload::client::CALL_DEADLINE;
@@ -208,7 +208,7 @@ pub async fn view(
     uid: &str,
     client: &Client,
     pool: &NodePool,
-    stored: &Stored,
+    stored: &PoolTokens,
     observed: &Observed,
     context: &Context<'_>,
 ) -> Result<WorkloadView, Stop<CallError>> {
@@ -264,7 +264,7 @@ pub async fn view(
 /// than `ttl`, so recent ones are not read.
 async fn waiting(
     client: &Client,
-    stored: &Stored,
+    stored: &PoolTokens,
     ttl: Duration,
     now: Timestamp,
 ) -> Result<BTreeSet<String>, CallError> {
@@ -306,7 +306,7 @@ async fn taken(
 async fn live(
     client: &Client,
     pool: &NodePool,
-    stored: &Stored,
+    stored: &PoolTokens,
     labels: BTreeMap<String, String>,
 ) -> Result<BTreeMap<String, Live>, CallError> {
     let ids = stored.ids().into_iter().map(str::to_owned);
@@ -332,7 +332,7 @@ mod tests {
         json!({"status": "Failure", "reason": "NotFound", "code": 404})
     }
 
-    /// Otherwise each look at a pool would cost a request for every machine that is joining.
+    /// Otherwise each reconcile of a pool would cost a request for every machine that is joining.
     #[tokio::test]
     async fn a_granted_request_is_read_only_once_its_token_may_be_spent() {
         let asked = Arc::new(AtomicUsize::new(0));
@@ -347,7 +347,7 @@ mod tests {
             uid: "1".to_owned(),
             at: Timestamp::UNIX_EPOCH,
         });
-        let stored = Stored(BTreeMap::from([("w-1".to_owned(), slot)]));
+        let stored = PoolTokens(BTreeMap::from([("w-1".to_owned(), slot)]));
         let ttl = Duration::from_secs(900);
         for (seconds, requests) in [(60, 0), (900, 1)] {
             let now = Timestamp::UNIX_EPOCH + Duration::from_secs(seconds);

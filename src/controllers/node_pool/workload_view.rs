@@ -11,7 +11,7 @@ use crate::domain::NodePool;
 use crate::objects::names;
 use crate::tokens::format::{self, Live, Purpose};
 use crate::tokens::request::{Request, node_asked_for};
-use crate::tokens::{NODE_POOL_GROUP, Stored};
+use crate::tokens::{NODE_POOL_GROUP, PoolTokens};
 
 /// The workload cluster, read live in this reconcile.
 #[derive(Default)]
@@ -81,7 +81,7 @@ pub fn purpose(description: &str) -> Purpose<'_> {
 pub fn live_tokens(
     found: &BTreeMap<String, Secret>,
     pool: &NodePool,
-    stored: &Stored,
+    stored: &PoolTokens,
     labels: &BTreeMap<String, String>,
 ) -> BTreeMap<String, Live> {
     let text = description(pool);
@@ -98,7 +98,7 @@ pub fn live_tokens(
 }
 
 /// The Node names in requests made with the pool's tokens.
-pub fn asked_names(requests: &[Request], stored: &Stored) -> BTreeSet<String> {
+pub fn asked_names(requests: &[Request], stored: &PoolTokens) -> BTreeSet<String> {
     let ours = requests.iter().filter(|request| {
         let id = request.token_id();
         id.is_some_and(|id| stored.slot_of(id).is_some())

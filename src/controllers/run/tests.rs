@@ -22,14 +22,6 @@ impl Reconciled for ConfigMap {
         metrics.certificates_expire("ConfigMap", &uid, expiry);
         Ok(Duration::ZERO)
     }
-
-    fn triggers(
-        _store: &reflector::Store<Guarded<Self>>,
-        _context: &Arc<Context>,
-        _namespace: &str,
-    ) -> Vec<Trigger<Self>> {
-        Vec::new()
-    }
 }
 
 fn driver(objects: reflector::Store<Guarded<ConfigMap>>) -> Arc<Driver<ConfigMap>> {

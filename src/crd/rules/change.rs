@@ -42,13 +42,34 @@ pub fn one_way_presence(path: &str) -> Rule {
     )
 }
 
-/// Whoever has no key reads no encrypted Secret: API servers that booted before such a change would read none.
+/// API servers that booted before such a change would lack the key to read encrypted Secrets.
 pub fn hardened_from_the_start() -> Rule {
     let hardened = |who: &str| format!("(has({who}.profile) && {who}.profile == 'Hardened')");
     rule(
         format!("{} == {}", hardened("self"), hardened("oldSelf")),
         "profile Hardened cannot be turned on or off once the object exists, because it encrypts Secrets in etcd; \
          restore the old profile, or create a new object",
+    )
+}
+
+/// The API server's argument `etcd-prefix`, whose default may be written out. With `clusterRef`, `resolve` refuses the argument,
+/// so users must be able to remove it.
+pub fn one_way_etcd_prefix() -> Rule {
+    let path = "apiServer.extraArgs";
+    let prefixes = |who: &str| {
+        format!(
+            "{who}.{path}.map(a, a.name in ['etcd-prefix', 'etcd_prefix'] && a.value != '/registry', a.value)"
+        )
+    };
+    let (has, had) = (given("self", path), given("oldSelf", path));
+    let (new, old) = (prefixes("self"), prefixes("oldSelf"));
+    let shared = given("self", "etcd.clusterRef");
+    rule(
+        format!(
+            "({shared}) || ({has} ? ({had} ? {new} == {old} : {new}.size() == 0) : !({had}) || {old}.size() == 0)"
+        ),
+        "etcd-prefix in apiServer.extraArgs cannot be changed once the object exists, because API servers would find an empty \
+         cluster; restore the old value, or create a new object",
     )
 }
 
@@ -69,7 +90,7 @@ pub fn immutable(field: &str) -> Rule {
     )
 }
 
-/// Forward, or back to a minor release that machines still run: whoever has begun an upgrade may think better of it.
+/// Forward, or back to a minor release that machines still run: an upgrade in progress can be cancelled.
 pub fn kubernetes_version_step() -> Rule {
     const EXACT: &str = r"^v1\\.[0-9]{1,3}\\.[0-9]{1,3}$";
     let exact = |version: &str| format!("{version}.matches('{EXACT}')");

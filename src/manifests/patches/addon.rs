@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::pod_spec::{check, distinct, normalize};
+use super::validation::validate;
 use super::{patched, stays, typed};
 use crate::crd::PatchTarget;
 use crate::domain::{Patch, show};
@@ -64,6 +65,7 @@ fn with_patches<T: Serialize + DeserializeOwned>(
         }
         can_be_applied(spec)?;
         let mut value = serde_json::to_value(&after).map_err(|error| error.to_string())?;
+        validate(&value["spec"]["template"]).map_err(|fault| format!("spec.template.{fault}"))?;
         // Go omits these zeros, too.
         if let Some(fields) = value["spec"].as_object_mut() {
             fields.retain(|field, value| {

@@ -13,7 +13,7 @@ use crate::domain::show;
 use crate::manifests::env_source_faults;
 
 /// The fields of a probe that say how to probe.
-const HANDLERS: [&str; 4] = ["exec", "grpc", "httpGet", "tcpSocket"];
+pub(super) const HANDLERS: [&str; 4] = ["exec", "grpc", "httpGet", "tcpSocket"];
 
 /// Checks for what patches can break: the component's container, names that are missing or not unique, and alternatives
 /// that were merged together.
@@ -108,7 +108,7 @@ fn probed_port(what: &str, container: &Container, probe: &Probe) -> Result<(), S
         ports.any(|port| port.name.as_deref() == Some(name))
     };
     let missing = ports.find_map(|port| match port {
-        // The kubelet also accepts a number that is written as text.
+        // A number that is written as text has another fix, which `validation` names.
         IntOrString::String(name) if name.parse::<u16>().is_err() && !is_named(name) => Some(name),
         _ => None,
     });
@@ -121,7 +121,8 @@ fn probed_port(what: &str, container: &Container, probe: &Probe) -> Result<(), S
     }
 }
 
-fn probes(container: &Container) -> impl Iterator<Item = &Probe> {
+/// The probes that a container has.
+pub(super) fn probes(container: &Container) -> impl Iterator<Item = &Probe> {
     let Container {
         liveness_probe,
         readiness_probe,

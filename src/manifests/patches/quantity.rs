@@ -36,6 +36,19 @@ pub(crate) fn canonical(text: &str) -> Option<String> {
     }
 }
 
+/// The amount of a [`canonical`] quantity in thousandths, to which the API rounds resources up.
+pub(super) fn thousandths(text: &str) -> Option<f64> {
+    let end = text.find(|c: char| !c.is_ascii_digit());
+    let (digits, suffix) = text.split_at(end.unwrap_or(text.len()));
+    let step = |suffixes: &[&str]| suffixes.iter().position(|known| *known == suffix);
+    let factor = match (step(&BINARY), step(&DECIMAL)) {
+        (Some(step), _) => 1000.0 * 1024_f64.powi(i32::try_from(step).ok()? + 1),
+        (_, Some(step)) => 10_f64.powi(power_of_ten(step)? + 3),
+        _ => 10_f64.powi(suffix.strip_prefix('e')?.parse::<i32>().ok()? + 3),
+    };
+    Some((digits.parse::<f64>().ok()? * factor).ceil())
+}
+
 /// The exponent of the suffix at this index of [`DECIMAL`].
 fn power_of_ten(step: usize) -> Option<i32> {
     Some(3 * i32::try_from(step).ok()? - 9)

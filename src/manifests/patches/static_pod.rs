@@ -7,7 +7,9 @@ use std::sync::Arc;
 use k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
 use serde_json::Value;
 
+use super::command_line::{starts, words};
 use super::pod_spec::{check, component, normalize};
+use super::validation::validate;
 use super::{patched, stays, typed};
 use crate::crd::Arg;
 use crate::domain::{Patch, show};
@@ -76,10 +78,13 @@ pub(in crate::manifests) fn patched_pod(
             if owner == ArgOwner::Etcd {
                 keeps_data(rendered, spec)?;
             }
+            // A fault of the pod itself may be the reason that the component does not start, so it comes first.
+            let started = starts(owner, before, after);
             normalize(spec)?;
             let value = serde_json::to_value(&patched).map_err(|error| error.to_string())?;
+            validate(&value)?;
             match reference(&value["spec"]) {
-                None => Ok(value),
+                None => started.map(|()| value),
                 Some(field) => Err(format!(
                     "{field} refers to an object of the API, which a static pod cannot; use a file of \
                  machineConfig.files and a hostPath volume"
@@ -137,11 +142,6 @@ fn known(
         }
     }
     Ok(())
-}
-
-/// The command line.
-fn words(container: &Container) -> impl Iterator<Item = &String> {
-    container.command.iter().chain(&container.args).flatten()
 }
 
 /// The flags on a command line that `extraArgs` must not set.

@@ -318,3 +318,21 @@ fn patches_bring_nothing_that_ends_a_program() {
         assert_eq!(found, "nothing is wrong", "{flag}");
     }
 }
+
+#[test]
+fn texts_and_gates_of_etcd_are_spelt_as_the_program_wants() {
+    let (etcd, kubelet) = ((ArgOwner::Etcd, 7), (ArgOwner::Kubelet, 37));
+    let suites = "TLS_AES_128_GCM_SHA256,TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305";
+    for ((owner, minor), name, good, bad) in [
+        (kubelet, "tls-min-version", "VersionTLS13", "1.2"),
+        (kubelet, "logging-format", "json", "jsn"),
+        (kubelet, "tls-cipher-suites", suites, "TLS_AES_128_GCM"),
+        (etcd, "tls-min-version", "TLS1.3", "VersionTLS13"),
+        (etcd, "cipher-suites", suites, "TLS_AES_128_GCM_SHA256,A"),
+        (etcd, "feature-gates", "CompactHashCheck=1", "Nonsense=true"),
+        (etcd, "feature-gates", "AllAlpha=false", "CompactHashCheck"),
+    ] {
+        assert_eq!(said(owner, minor, name, good), [""; 0], "{name}={good}");
+        assert_eq!(said(owner, minor, name, bad).len(), 1, "{name}={bad}");
+    }
+}

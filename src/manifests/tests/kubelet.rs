@@ -190,6 +190,15 @@ fn patched(kind: PatchType, text: &str) -> Result<Value, String> {
 }
 
 #[test]
+fn rules_between_fields_hold_for_what_patches_leave() {
+    let high = "imageGCHighThresholdPercent: 70";
+    let error = patched(PatchType::Merge, high).unwrap_err();
+    assert!(error.contains("(80 by default) is not below"), "{error}");
+    let both = format!("{high}\n---\nimageGCLowThresholdPercent: 60");
+    patched(PatchType::Merge, &both).unwrap();
+}
+
+#[test]
 fn patches_are_applied_before_the_instance_configuration() {
     let text = "{maxPods: 7, containerRuntimeEndpoint: x, resolvConf: /etc/own}";
     let found = patched(PatchType::Strategic, text).unwrap();

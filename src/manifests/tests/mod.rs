@@ -9,6 +9,7 @@ mod kubeconfigs;
 pub(crate) mod kubelet;
 pub(crate) mod patch_limits;
 mod patches;
+mod patches_that_run;
 mod pods;
 mod random;
 mod spelling;

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use super::ProbeRound;
 use super::list::Listed;
 use crate::domain::{MemberId, rfc3339};
-use crate::membership::history::{Change, History};
+use crate::membership::history::{History, MemberChange};
 use crate::membership::step::Step;
 
 /// After every change. Twice the 5 s by which etcd's own view of its connections may be outdated.
@@ -65,7 +65,7 @@ fn begin(what: &str, pause: Duration, now: Timestamp, history: &mut History) {
         .as_ref()
         .is_some_and(|change| change.until > until);
     if !later {
-        history.change = Some(Change {
+        history.change = Some(MemberChange {
             what: format!("{what} at {}", rfc3339(now)),
             until,
             rounds: ROUNDS,

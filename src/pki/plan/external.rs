@@ -12,7 +12,7 @@ use super::{PkiPlan, PkiStep};
 use crate::domain::NodeName;
 use crate::pki::policy::{is_due, signed_defect};
 use crate::pki::problem::{Defect, PkiProblem};
-use crate::pki::state::{Bundle, PkiState, SecretData, Stored, StoredCa};
+use crate::pki::state::{Bundle, PkiState, SecretData, StoredCa, StoredPair};
 use crate::pki::{Ca, CertSpec, KeyPair, Leaf, SigningRequest, secret_names};
 
 /// Plans leaves that are signed elsewhere.
@@ -55,7 +55,7 @@ impl<'a> Signing<'a> {
             plan.problems.push(problem);
             return;
         }
-        let is_good = |stored: &&Stored| {
+        let is_good = |stored: &&StoredPair| {
             signed_defect(&stored.certificate, &ca.certificate, &spec, self.now).is_none()
         };
         let good = stored.filter(is_good);
@@ -103,7 +103,7 @@ impl<'a> Signing<'a> {
     }
 
     /// Reports a valid leaf that another CA has signed: running machines trust that CA, and would reject a leaf of the new one.
-    fn other_ca(&self, stored: &Stored, signer: Ca) -> Option<PkiProblem> {
+    fn other_ca(&self, stored: &StoredPair, signer: Ca) -> Option<PkiProblem> {
         let is_in_use = self.founded && stored.certificate.not_after > self.now;
         (is_in_use && !stored.signers.contains(&signer)).then(|| PkiProblem {
             secret: stored.secret.clone(),
@@ -117,7 +117,7 @@ impl<'a> Signing<'a> {
         &self,
         ca: &StoredCa,
         at: &str,
-        stored: Option<&Stored>,
+        stored: Option<&StoredPair>,
         request: &SigningRequest,
         spec: &CertSpec,
     ) -> Option<Result<KeyPair, PkiProblem>> {

@@ -2,7 +2,7 @@
 
 use zeroize::Zeroizing;
 
-use super::{FreshLeaf, SecretData, Stored, fresh, private_key, problem, text};
+use super::{FreshLeaf, SecretData, StoredPair, fresh, private_key, problem, text};
 use crate::bounds::Bound;
 use crate::pki::problem::{Defect, PkiProblem};
 use crate::pki::{Certificate, KeyPair};
@@ -14,7 +14,7 @@ pub(super) fn stored_pair(
     certificate_key: &str,
     private_key_key: &str,
     fresh: &[FreshLeaf],
-) -> Result<Stored, PkiProblem> {
+) -> Result<StoredPair, PkiProblem> {
     let bundle = Bundle::read(secret, data, certificate_key)?;
     let key = data.get(private_key_key);
     let pair = match key.and_then(|key| fresh::find(fresh, bundle.pem, &key.0)) {
@@ -24,7 +24,7 @@ pub(super) fn stored_pair(
             key_pem: bundle.key(secret, data, private_key_key)?,
         },
     };
-    Ok(Stored {
+    Ok(StoredPair {
         pair,
         certificate: bundle.own,
         signers: Vec::new(),

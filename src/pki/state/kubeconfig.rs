@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use k8s_openapi::ByteString;
 use serde::Deserialize;
 
-use super::{SecretData, Stored, problem, stored_pair, text};
+use super::{SecretData, StoredPair, problem, stored_pair, text};
 use crate::pki::problem::{Defect, PkiProblem};
 use crate::pki::secret_names::{CERTIFICATE, PRIVATE_KEY, VALUE};
 
 /// The client pair of the first user in a kubeconfig Secret.
-pub fn kubeconfig_client(secret: &str, data: &SecretData) -> Result<Stored, PkiProblem> {
+pub fn kubeconfig_client(secret: &str, data: &SecretData) -> Result<StoredPair, PkiProblem> {
     let at = |defect| problem(secret, VALUE, defect);
     let yaml = text(secret, data, VALUE, Defect::NotAKubeconfig)?;
     let user = first_user(yaml).ok_or_else(|| at(Defect::NotAKubeconfig))?;

@@ -2,7 +2,7 @@
 
 mod api_server;
 
-use crate::domain::{Component, ControlPlane, show};
+use crate::domain::{CaKeyPlacement, Component, ControlPlane, show};
 use crate::manifests::{ArgOwner, CA_CERTIFICATES, missing_file, parse_go_bool, sees};
 use crate::resolve::fields;
 use crate::resolve::fields::Checker;
@@ -11,6 +11,7 @@ use crate::resolve::fields::Checker;
 pub fn check(checker: &mut Checker, control_plane: &ControlPlane) {
     certificates(checker, control_plane);
     files(checker, control_plane);
+    signing_key(checker, control_plane);
     api_server::check(checker, control_plane);
     listening(checker, control_plane);
     leaders(checker, control_plane);
@@ -24,6 +25,32 @@ fn certificates(checker: &mut Checker, control_plane: &ControlPlane) {
              folder, such as /etc/kubernetes/pki"
         );
         checker.invalid("spec.certificates.directory", message);
+    }
+    if let Some(members) = control_plane.etcd.stacked() {
+        fields::apart_from_data(checker, &control_plane.certificates_dir, members);
+    }
+}
+
+/// Checks that controller managers are not told to sign with a key that no machine gets.
+fn signing_key(checker: &mut Checker, control_plane: &ControlPlane) {
+    if control_plane.ca_keys_on_nodes != CaKeyPlacement::None {
+        return;
+    }
+    let key = format!("{}/ca.key", control_plane.certificates_dir);
+    let manager = &control_plane.controller_manager;
+    let args = manager.extra_args.iter();
+    let args = args.filter(|arg| arg.name.starts_with("cluster-signing-"));
+    // The last argument of a name takes effect.
+    let mut last = args.filter_map(|arg| manager.extra_arg(&arg.name));
+    if let Some(arg) = last.find(|arg| arg.value == key)
+        && !api_server::mentions(control_plane, &key)
+    {
+        let message = format!(
+            "{} names {key}, which no machine gets with spec.certificates.caKeysOnNodes: None, so kube-controller-manager \
+             does not start; remove it, and Seedbed signs for kubelets",
+            arg.name
+        );
+        checker.invalid("spec.controllerManager.extraArgs", message);
     }
 }
 
@@ -218,7 +245,8 @@ mod tests {
             "{found:?}"
         );
         let crl = etcd("client-crl-file", "/srv/revoked.pem");
-        let patch = "spec: {volumes: [{name: crl, hostPath: {path: /srv}}]}";
+        let patch = "spec: {volumes: [{name: crl, hostPath: {path: /srv}}], \
+                     containers: [{name: etcd, volumeMounts: [{name: crl, mountPath: /srv}]}]}";
         for spec in [
             json!({"etcd": etcd("auth-token", &token("/etc/kubernetes/pki/etcd"))}),
             json!({"etcd": crl, "patches": [{"target": "etcd", "patch": patch}]}),
@@ -233,13 +261,14 @@ mod tests {
         let policy = args("audit-policy-file", path);
         let volume =
             |mount: &str| json!([{"name": "audit", "hostPath": mount, "mountPath": mount}]);
-        let patch = "spec: {volumes: [{name: audit, hostPath: {path: /srv}}]}";
+        let patch = "spec: {volumes: [{name: audit, hostPath: {path: /srv}}], containers: [{name: kube-apiserver, \
+                     volumeMounts: [{name: audit, mountPath: /etc/kubernetes/audit}]}]}";
         for spec in [
             json!({"apiServer": {"extraArgs": policy, "extraVolumes": volume(path)}}),
             json!({"apiServer": {"extraArgs": policy, "extraVolumes": volume("/etc/kubernetes/audit")}}),
             json!({"apiServer": {"extraArgs": policy, "extraVolumes": volume("/etc/kubernetes/audit/")}}),
             json!({"apiServer": {"extraArgs": policy}, "patches": [{"target": "kube-apiserver", "patch": patch}]}),
-            json!({"apiServer": {"extraArgs": args("client-ca-file", "/etc/ssl/certs/own.pem")}}),
+            json!({"apiServer": {"extraArgs": args("token-auth-file", "/etc/ssl/certs/own.csv")}}),
             json!({"controllerManager": {"extraArgs": args("root-ca-file", "/etc/kubernetes/pki/ca.crt")}}),
             // The API server creates the log, which may be lost with the pod.
             json!({"apiServer": {"extraArgs": args("audit-log-path", "/var/log/audit.log")}}),
@@ -299,5 +328,45 @@ mod tests {
                 [""; 0]
             );
         }
+    }
+
+    #[test]
+    fn controller_managers_sign_only_with_a_key_that_they_get() {
+        let key = "/etc/kubernetes/pki/ca.key";
+        let with = |keys: &str, config: Value| {
+            problems(&json!({
+                "controllerManager": {"extraArgs": args("cluster-signing-key-file", key)},
+                "certificates": {"caKeysOnNodes": keys},
+                "machineConfig": config,
+            }))
+        };
+        let found = with("None", json!({}));
+        let is_said = found.len() == 1 && found[0].contains("ca.key, which no machine gets ");
+        assert!(is_said, "{found:?}");
+        assert_eq!(with("ClusterCA", json!({})), [""; 0]);
+        let fetched = json!({"preCommands": [format!("fetch {key}")]});
+        assert_eq!(with("None", fetched), [""; 0]);
+    }
+
+    #[test]
+    fn certificates_and_data_last_and_are_apart() {
+        let with = |certificates: &str, data: &str| {
+            let etcd = json!({"dataDir": data});
+            problems(&json!({"certificates": {"directory": certificates}, "etcd": etcd}))
+        };
+        for (certificates, data, words) in [
+            ("/run/pki", "/srv/etcd", "directory: /run/pki does not last"),
+            ("/srv/pki", "/tmp", "dataDir: /tmp does not last"),
+            ("/srv/pki", "/var/log", "because of /var/log/pods"),
+            ("/srv/etcd/pki", "/srv/etcd", "overlaps /srv/etcd, "),
+            ("/srv/pki", "/srv/pki/etcd", "overlaps /srv/pki/etcd, "),
+        ] {
+            let found = with(certificates, data);
+            assert!(found.len() == 1 && found[0].contains(words), "{found:?}");
+        }
+        assert_eq!(with("/srv/etcd-pki", "/srv/etcd"), [""; 0]);
+        let inside = json!({"certificates": {"directory": "/var/lib/etcd/pki"}});
+        let object = minimal::etcd_cluster(json!({"spec": inside}));
+        assert!(etcd_cluster::resolve(&object, &ReferencedData::default()).is_err());
     }
 }

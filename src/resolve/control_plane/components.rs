@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use crate::crd;
 use crate::crd::PatchTarget;
-use crate::domain::{ApiServer, Component, CoreDns, KubeProxy, Patch};
-use crate::manifests::ArgOwner;
+use crate::domain::{ApiServer, Component, ControlPlane, CoreDns, KubeProxy, Patch};
+use crate::manifests::{ArgOwner, kube_proxy_faults, unpatched_faults};
 use crate::resolve::fields;
 use crate::resolve::fields::Checker;
 
@@ -57,6 +57,19 @@ pub fn kube_proxy(
         disabled: checker.or_default("spec.kubeProxy.disabled", given.disabled, false),
         config,
         patches: of(PatchTarget::KubeProxyDaemonSet, patches),
+    }
+}
+
+/// Checks that kubelets and kube-proxy start with all their settings together.
+pub fn check_settings(checker: &mut Checker, control_plane: &ControlPlane) {
+    let machines = control_plane.machines.iter().chain(&control_plane.spares);
+    for fault in unpatched_faults(control_plane, machines) {
+        checker.invalid(format!("spec{}", fault.part), fault.to_string());
+    }
+    if !control_plane.kube_proxy.disabled {
+        for fault in kube_proxy_faults(&control_plane.kube_proxy.config) {
+            checker.invalid("spec.kubeProxy.config", fault.to_string());
+        }
     }
 }
 

@@ -22,8 +22,9 @@ pub fn feature_gates(
         let path = format!("spec.featureGates[{}]", gate.name);
         kubeadm_gate(checker, &path, gate);
         if gate.name == ROOTLESS && gate.enabled {
-            let instead = "remove it: kubeadm creates the users that it needs on the machine";
-            checker.not_yet(&path, instead);
+            let message = "is true, but kubeadm has deprecated it, and it needs users that only kubeadm creates on \
+                           a machine; remove it, and use profile Hardened to restrict the control plane";
+            checker.invalid(&path, message);
         }
         let meant = match gate.enabled {
             true => KeyAlgorithm::EcdsaP256,

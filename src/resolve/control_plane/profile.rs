@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::json;
 
 use crate::crd::{self, Arg, HostPathMount, HostPathType};
-use crate::domain::{Component, ControlPlane, Kubelet, Profile, parse_go_duration};
+use crate::domain::{Component, ControlPlane, Kubelet, Profile, parse_go_duration, show};
 use crate::manifests::api_server_files::{
     ADMISSION, AUDIT_POLICY, AUTHENTICATION, ENCRYPTION, FOLDER, VOLUME,
 };
@@ -58,6 +58,8 @@ const SIGNING_DURATION: &str = "2160h";
 
 const AUDIT_FOLDER: &str = "/var/log/kubernetes/audit";
 
+const PLUGINS: &str = "enable-admission-plugins";
+
 /// Of flags with the same name, the first that the user's arguments allow is set.
 const API_SERVER: &[Flag] = &[
     NO_PROFILING,
@@ -77,14 +79,11 @@ const API_SERVER: &[Flag] = &[
     Flag {
         unless: &["admission-control-config-file"],
         ..hardened(
-            "enable-admission-plugins",
+            PLUGINS,
             "NodeRestriction,DenyServiceExternalIPs,EventRateLimit",
         )
     },
-    hardened(
-        "enable-admission-plugins",
-        "NodeRestriction,DenyServiceExternalIPs",
-    ),
+    hardened(PLUGINS, "NodeRestriction,DenyServiceExternalIPs"),
     hardened("encryption-provider-config", ENCRYPTION),
     Flag {
         unless: &["encryption-provider-config"],
@@ -148,6 +147,7 @@ pub fn shutdown_delay(spec: &crd::ControlPlaneSpec) -> Duration {
 pub fn complete(control_plane: &mut ControlPlane) {
     let (profile, folder) = (control_plane.profile, &control_plane.certificates_dir);
     let api_server = &mut control_plane.api_server.component;
+    keep_plugins(profile, &mut api_server.extra_args);
     for (component, flags) in [
         (&mut *api_server, API_SERVER),
         (&mut control_plane.controller_manager, CONTROLLER_MANAGER),
@@ -174,6 +174,50 @@ pub fn complete(control_plane: &mut ControlPlane) {
     }
 }
 
+/// Refuses arguments that would silently take away what profile `Hardened` promises. Call it after [`complete`].
+pub fn check(checker: &mut Checker, control_plane: &ControlPlane) {
+    if control_plane.profile < Profile::Hardened {
+        return;
+    }
+    let path = "spec.apiServer.extraArgs";
+    let given = |name: &str| control_plane.api_server.component.extra_arg(name);
+    if given("encryption-provider-config").is_some_and(|arg| arg.value.is_empty()) {
+        let message = "encryption-provider-config is empty, with which API servers neither encrypt Secrets nor read those \
+                       that profile Hardened has encrypted; remove it, or name a file of your own";
+        checker.invalid(path, message);
+    }
+    // Users who set one of these have decided about anonymous requests themselves.
+    let is_decided = given("anonymous-auth").is_some() || given("authentication-config").is_some();
+    if let Some(issuer) = given("oidc-issuer-url").filter(|_| !is_decided) {
+        let message = format!(
+            "oidc-issuer-url is {}, but API servers take no oidc-* argument beside the authentication-config with which \
+             profile Hardened limits anonymous requests; write the issuer and these limits into a file of your own, and name \
+             that in authentication-config instead",
+            show(&issuer.value)
+        );
+        checker.invalid(path, message);
+    }
+}
+
+/// Adds the profile's admission plugins to the user's list, which replaces the default. Without NodeRestriction, a kubelet
+/// could write the labels by which the operator knows Nodes.
+fn keep_plugins(profile: Profile, given: &mut [Arg]) {
+    let last = given.iter().rposition(|arg| arg.name == PLUGINS);
+    let Some(last) = last.filter(|_| profile >= Profile::Standard) else {
+        return;
+    };
+    let is_given = |name: &&str| given.iter().any(|arg| arg.name == *name);
+    let flag = API_SERVER.iter().find(|flag| {
+        flag.name == PLUGINS && flag.from <= profile && !flag.unless.iter().any(is_given)
+    });
+    let missing = unmentioned(flag.map_or("NodeRestriction", |flag| flag.value), given);
+    let list = &mut given[last].value;
+    if !list.is_empty() && !missing.is_empty() {
+        list.push(',');
+    }
+    list.push_str(&missing);
+}
+
 fn arguments(profile: Profile, flags: &[Flag], given: Vec<Arg>, folder: &str) -> Vec<Arg> {
     let is_given = |name: &&str| given.iter().any(|arg| arg.name == *name);
     let mut args: Vec<Arg> = Vec::new();
@@ -181,7 +225,7 @@ fn arguments(profile: Profile, flags: &[Flag], given: Vec<Arg>, folder: &str) ->
         let is_set = args.iter().any(|arg| arg.name == flag.name);
         if !is_set && !is_given(&flag.name) && !flag.unless.iter().any(is_given) {
             let value = match flag.name {
-                "enable-admission-plugins" => without_disabled(flag.value, &given),
+                PLUGINS => unmentioned(flag.value, &given),
                 _ => flag.value.replace("{certificates}", folder),
             };
             args.push(Arg {
@@ -194,13 +238,13 @@ fn arguments(profile: Profile, flags: &[Flag], given: Vec<Arg>, folder: &str) ->
     args
 }
 
-/// Leaves out admission plugins that the user disables. The API server does not start with one that is both enabled and
-/// disabled.
-fn without_disabled(plugins: &str, given: &[Arg]) -> String {
+/// The admission plugins that the user neither enables nor disables. The API server does not start with one that is both
+/// enabled and disabled.
+fn unmentioned(plugins: &str, given: &[Arg]) -> String {
     let args = given.iter();
-    let disabling = args.filter(|arg| arg.name == "disable-admission-plugins");
-    let off: Vec<&str> = disabling.flat_map(|arg| arg.value.split(',')).collect();
-    let on = plugins.split(',').filter(|plugin| !off.contains(plugin));
+    let lists = args.filter(|arg| arg.name == PLUGINS || arg.name == "disable-admission-plugins");
+    let named: Vec<&str> = lists.flat_map(|arg| arg.value.split(',')).collect();
+    let on = plugins.split(',').filter(|plugin| !named.contains(plugin));
     on.collect::<Vec<_>>().join(",")
 }
 

@@ -14,6 +14,7 @@ mod external;
 mod feature_gates;
 mod ip_families;
 mod patches;
+mod settings;
 mod upgrade;
 mod wrong;
 
@@ -200,15 +201,6 @@ fn wrong_values_name_field_value_and_fix() {
     }
 }
 
-#[test]
-fn capabilities_that_come_later_are_refused_in_words() {
-    let gates = json!([{"name": "RootlessControlPlane", "enabled": true}]);
-    let found = problems(&[("/spec/featureGates", gates)]);
-    assert_eq!(found.len(), 1, "{found:?}");
-    assert_eq!(found[0].path, "spec.featureGates[RootlessControlPlane]");
-    assert_eq!(found[0].reason, ProblemReason::NotYetSupported, "{found:?}");
-}
-
 /// kubeadm renders other flags for it. It would not start with ours.
 #[test]
 fn an_etcd_before_3_6_is_refused() {
@@ -221,7 +213,7 @@ fn an_etcd_before_3_6_is_refused() {
     let found = problems(&with_tag("3.5.24-0"));
     assert_eq!(found.len(), 1, "{found:?}");
     assert_eq!(found[0].path, "spec.etcd.imageTag");
-    assert_eq!(found[0].reason, ProblemReason::NotYetSupported, "{found:?}");
+    assert_eq!(found[0].reason, ProblemReason::InvalidSpec, "{found:?}");
     resolved(&with_tag("3.6.11-0"));
 }
 

@@ -247,3 +247,14 @@ fn all_problems_are_told_at_once() {
         ["spec.version", "spec.machines[etcd-2].address", "spec.size"]
     );
 }
+
+#[test]
+fn members_know_their_users_by_certificates() {
+    let problems = |value: &str| {
+        let args = json!([{"name": "client-cert-auth", "value": value}]);
+        let found = resolve(&with("/spec/extraArgs", args), &ReferencedData::default());
+        found.err().unwrap_or_default()
+    };
+    assert_eq!(problems("false")[0].path, "spec.extraArgs[0]");
+    assert!(problems("true").is_empty());
+}

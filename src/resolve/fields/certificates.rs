@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::text::lasting;
 use super::{Checker, directory, duration};
 use crate::crd;
 use crate::domain::{CERTIFICATES_PATH, Problem, ProblemReason};
@@ -47,10 +48,12 @@ pub fn certificates(checker: &mut Checker, given: Option<&crd::Certificates>) ->
     }
     let path = "spec.certificates.directory";
     let folder = checker.or_default(path, given.directory, "/etc/kubernetes/pki".to_owned());
+    let folder = directory(checker, path, &folder);
+    lasting(checker, path, &folder, "/etc/kubernetes/pki");
     CertificateFields {
         key_algorithm,
         validity: leaf.zip(ca),
-        directory: directory(checker, path, &folder),
+        directory: folder,
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::text::lasting;
 use super::{
     Checker, allowed_args, allowed_envs, args, directory, duration, env_vars, image_repository,
     image_tag, sans,
@@ -26,7 +27,9 @@ pub fn etcd_members(
         "/var/lib/etcd".to_owned(),
     );
     let data_dir = directory(checker, &at("dataDir"), &data_dir);
-    of_its_own(checker, &at("dataDir"), &data_dir);
+    if lasting(checker, &at("dataDir"), &data_dir, "/var/lib/etcd") {
+        of_its_own(checker, &at("dataDir"), &data_dir);
+    }
     let repository = checker.or_default(
         &at("imageRepository"),
         given.image_repository.clone(),
@@ -38,8 +41,11 @@ pub fn etcd_members(
             image_tag(checker, &at("imageTag"), tag);
             // Earlier releases do not know the rendered flags, and do not start.
             if etcd_minor(tag).is_some_and(|minor| minor < 6) {
-                let instead = format!("choose 3.6.0 or later instead of {tag}");
-                checker.not_yet(at("imageTag"), &instead);
+                let message = format!(
+                    "{tag} is older than etcd 3.6, and does not start with the arguments that Seedbed gives members; \
+                     choose 3.6.0 or later, or remove it"
+                );
+                checker.invalid(at("imageTag"), message);
             }
         }
         (None, Some(tag)) => checker.note_default(&at("imageTag"), &tag),
@@ -69,22 +75,19 @@ pub fn etcd_members(
 }
 
 /// Folders that belong to the system, the kubelet or Seedbed.
-const TAKEN: [&str; 15] = [
+const TAKEN: [&str; 12] = [
     "/bin",
     "/boot",
-    "/dev",
     "/etc",
     "/home",
     "/lib",
-    "/proc",
     "/root",
-    "/run",
     "/sbin",
-    "/sys",
     "/usr",
     "/var/lib/containerd",
     "/var/lib/kubelet",
     "/var/lib/seedbed",
+    "/var/log/pods",
 ];
 
 /// Checks that etcd's folder holds nothing else, because it gets mode 0700.
@@ -97,6 +100,20 @@ fn of_its_own(checker: &mut Checker, path: &str, folder: &str) {
             "{folder} is not for etcd alone, because of {taken}; choose another, such as /var/lib/etcd"
         );
         checker.invalid(path, message);
+    }
+}
+
+/// Checks that neither the folder of certificates nor that of etcd's data is in the other. Other pods mount the first, and
+/// whoever empties the second would delete the certificates.
+pub fn apart_from_data(checker: &mut Checker, certificates_dir: &str, members: &EtcdMembers) {
+    let data = members.data_dir.as_str();
+    let overlaps = is_below(certificates_dir, data) || is_below(data, certificates_dir);
+    // An empty one is reported elsewhere.
+    if overlaps && !certificates_dir.is_empty() && !data.is_empty() {
+        let message = format!(
+            "{certificates_dir} overlaps {data}, which is for etcd's data alone; choose separate folders here and in dataDir"
+        );
+        checker.invalid("spec.certificates.directory", message);
     }
 }
 

@@ -5,8 +5,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use http::Uri;
 
 use super::Checker;
-use crate::crd::Arg;
-use crate::domain::{HostPort, Machine};
+use crate::crd::{Arg, PatchTarget};
+use crate::domain::{HostPort, Machine, show};
 use crate::manifests::ArgOwner;
 
 /// Arguments with an address, or with URLs in the case of etcd.
@@ -30,12 +30,17 @@ pub fn listening<'a>(
     let program = owner.program();
     // The last argument of a name takes effect.
     let last = |name: &str| args.iter().rev().find(|arg| arg.name == name);
-    let is_asked_locally = has_api_server && last("advertise-client-urls").is_none();
+    let advertised = last("advertise-client-urls").filter(|_| has_api_server);
+    let is_asked_locally = has_api_server && advertised.is_none();
+    if let Some(fault) = advertised.and_then(|arg| one_member(&arg.value, machines.clone())) {
+        checker.invalid(format!("{base}.extraArgs"), fault);
+    }
     for arg in LISTENING.into_iter().filter_map(last) {
         let places: Vec<Place> = arg.value.split(',').filter_map(Place::of).collect();
         let fault = of_one_machine(&places, program, machines.clone())
             .or_else(|| twice(&places, program))
-            .or_else(|| unserved(&arg.name, &places, is_asked_locally, machines.clone()));
+            .or_else(|| unserved(&arg.name, &places, is_asked_locally, machines.clone()))
+            .or_else(|| unprobed(arg, machines.clone()));
         if let Some(fault) = fault {
             checker.invalid(format!("{base}.extraArgs"), format!("{} {fault}", arg.name));
         }
@@ -91,6 +96,43 @@ fn of_one_machine<'a>(
             other.name,
             everywhere(*address)
         ))
+    })
+}
+
+/// Advertised URLs that all lead to one of several machines. API servers use no others, so all of them fail with that machine.
+fn one_member<'a>(
+    urls: &str,
+    mut machines: impl Iterator<Item = &'a Machine> + Clone,
+) -> Option<String> {
+    let mut addresses = urls.split(',').map(|url| Some(Place::of(url)?.address));
+    let address = addresses.next()??;
+    let own = machines
+        .clone()
+        .find(|machine| machine.address == address)?;
+    let other = machines.find(|machine| machine.address != address)?;
+    addresses.all(|next| next == Some(address)).then(|| {
+        format!(
+            "advertise-client-urls has only {address}, so the API server of {} would depend on the member of {}; remove it, \
+             and each member advertises its own address",
+            other.name, own.name
+        )
+    })
+}
+
+/// A first URL for metrics with TLS. The kubelet probes that one, and has no client certificate. A patch may change the probes.
+fn unprobed<'a>(arg: &Arg, mut machines: impl Iterator<Item = &'a Machine>) -> Option<String> {
+    let is_patched = |machine: &Machine| {
+        let mut patches = machine.patches.iter();
+        patches.any(|patch| patch.target == PatchTarget::Etcd)
+    };
+    let has_tls = arg.name == "listen-metrics-urls" && arg.value.starts_with("https://");
+    (has_tls && !machines.all(is_patched)).then(|| {
+        let first = arg.value.split(',').next().unwrap_or_default();
+        format!(
+            "begins with {}, where etcd demands a client certificate, so the kubelet's probes fail; put a URL such as \
+             http://127.0.0.1:2381 first, and give the other one another port",
+            show(first)
+        )
     })
 }
 
@@ -263,5 +305,37 @@ mod tests {
         let limited = args(clients, "https://198.18.0.41:2379");
         let object = minimal::etcd_cluster(json!({"spec": limited}));
         assert!(etcd_cluster::resolve(&object, &ReferencedData::default()).is_ok());
+    }
+
+    /// kubeadm's configuration is for one machine, and people copy it.
+    #[test]
+    fn api_servers_do_not_depend_on_one_member() {
+        let with = |urls: &str| problems(&json!({"etcd": args("advertise-client-urls", urls)}));
+        let found = with("https://198.18.0.11:2379");
+        let words = "API server of cp-2 would depend on the member of cp-1; ";
+        assert!(found.len() == 1 && found[0].contains(words), "{found:?}");
+        for urls in [
+            "https://198.18.0.11:2379,https://198.18.0.12:2379",
+            "https://198.18.0.11:2379,https://etcd.example.net:2379",
+            "https://198.18.0.50:2379",
+        ] {
+            assert_eq!(with(urls), [""; 0], "{urls}");
+        }
+    }
+
+    #[test]
+    fn members_are_probed_without_a_certificate() {
+        let etcd = args("listen-metrics-urls", "https://0.0.0.0:2381");
+        let found = problems(&json!({"etcd": etcd}));
+        let words = "listen-metrics-urls begins with \"https://0.0.0.0:2381\", ";
+        assert!(found.len() == 1 && found[0].contains(words), "{found:?}");
+        let patch = json!({"target": "etcd", "patch": "metadata: {labels: {a: b}}"});
+        assert_eq!(
+            problems(&json!({"etcd": etcd, "patches": [patch]})),
+            [""; 0]
+        );
+        let second = "http://127.0.0.1:2381,https://0.0.0.0:2399";
+        let etcd = args("listen-metrics-urls", second);
+        assert_eq!(problems(&json!({"etcd": etcd})), [""; 0]);
     }
 }

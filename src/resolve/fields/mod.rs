@@ -34,7 +34,7 @@ pub use component::{
     args, args_find_static_pods, component, env_vars, finds_static_pods, free_form, kubelet,
     lay_over,
 };
-pub use etcd::etcd_members;
+pub use etcd::{apart_from_data, etcd_members};
 pub use forbidden::{allowed_args, allowed_envs};
 pub use inventory::{Inherited, inventory, split};
 pub use known_flags::{inherited_kubelet, kubeadm_gate};

@@ -3,14 +3,7 @@
 use super::Checker;
 use crate::crd::Arg;
 use crate::domain::{EtcdMembers, Machine, show};
-use crate::manifests::{ArgOwner, forbidden_arg, member_sees};
-
-/// Files of the API server whose arguments do not end like those of others.
-const OF_KUBELETS: [&str; 3] = [
-    "kubelet-certificate-authority",
-    "kubelet-client-certificate",
-    "kubelet-client-key",
-];
+use crate::manifests::{ArgOwner, forbidden_arg, member_sees, read_by};
 
 /// Checks that a component finds the files that its arguments name: it does not start without them. `lacking` returns a
 /// machine whose pod does not mount a path, and `instead` says how to mount it.
@@ -60,20 +53,4 @@ pub fn named_files_of_members<'a>(
         },
         &instead,
     );
-}
-
-/// The files that a component reads because of an argument. `cloud-config` is for cloud providers that no longer exist.
-fn read_by(arg: &Arg) -> impl Iterator<Item = &str> {
-    let name = arg.name.as_str();
-    let separators: &[char] = match name {
-        // A certificate, its key, and names: `/a.crt,/a.key:example.net`.
-        "tls-sni-cert-key" => &[',', ':'],
-        // Of etcd: `jwt,pub-key=/a.pub,priv-key=/a.key`.
-        "auth-token" => &[',', '='],
-        _ => &[],
-    };
-    let is_file = name.ends_with("file") || name.ends_with("config") || OF_KUBELETS.contains(&name);
-    let is_read = !separators.is_empty() || (is_file && name != "cloud-config");
-    let parts = arg.value.split(separators);
-    parts.filter(move |part| is_read && part.starts_with('/'))
 }

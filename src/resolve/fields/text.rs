@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::Checker;
 use crate::domain::{
-    dns_subdomain, dns_subdomain_or_wildcard, is_absolute_path, is_label_value, is_qualified_name,
-    parse_go_duration, show,
+    dns_subdomain, dns_subdomain_or_wildcard, is_absolute_path, is_below, is_label_value,
+    is_qualified_name, parse_go_duration, show,
 };
 
 /// Checks an absolute path of a Linux file system without `.`, `..` and empty parts.
@@ -36,6 +36,23 @@ pub fn directory(checker: &mut Checker, path: &str, text: &str) -> String {
         absolute_path(checker, path, trimmed);
     }
     trimmed.to_owned()
+}
+
+/// Folders that the system empties, at a reboot or after some time.
+const VOLATILE: [&str; 7] = [
+    "/dev", "/proc", "/run", "/sys", "/tmp", "/var/run", "/var/tmp",
+];
+
+/// Checks that the files in a folder last.
+pub fn lasting(checker: &mut Checker, path: &str, folder: &str, example: &str) -> bool {
+    let volatile = VOLATILE.into_iter().find(|one| is_below(folder, one));
+    if let Some(volatile) = volatile {
+        let message = format!(
+            "{folder} does not last, because the system empties {volatile}; choose another folder, such as {example}"
+        );
+        checker.invalid(path, message);
+    }
+    volatile.is_none()
 }
 
 /// Checks a Go duration within bounds.

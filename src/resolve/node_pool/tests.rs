@@ -341,3 +341,21 @@ fn pools_of_a_hardened_control_plane_have_its_protections() {
     assert!(!without.server_tls_bootstrap);
     assert_eq!(without.cluster.kubelet.config["serverTLSBootstrap"], false);
 }
+
+#[test]
+fn a_new_pool_needs_api_servers_that_accept_tokens() {
+    let args = json!([{"name": "enable-bootstrap-token-auth", "value": "false"}]);
+    let control_plane = minimal::control_plane(json!({"spec": {"apiServer": {"extraArgs": args}}}));
+    let inputs = Inputs {
+        control_plane: Some(&control_plane),
+        ..Inputs::default()
+    };
+    let mut object = pool(json!({"maxNodes": 3}));
+    let found = resolve(&object, &inputs).unwrap_err();
+    assert!(found[0].message.contains("no worker can join"), "{found:?}");
+    object.status = Some(crd::NodePoolStatus {
+        joined_replicas: Some(1),
+        ..Default::default()
+    });
+    assert!(resolve(&object, &inputs).is_ok());
+}

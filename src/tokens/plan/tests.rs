@@ -14,7 +14,7 @@ const TTL: Duration = Duration::from_secs(600);
 /// Everything that a token plan reads or changes.
 #[derive(Clone)]
 struct World {
-    stored: Stored,
+    stored: PoolTokens,
     live: BTreeMap<String, Live>,
     /// ID of the token in each slot's user data.
     published: BTreeMap<String, String>,
@@ -30,7 +30,7 @@ struct World {
 impl World {
     fn new(slots: &[&str]) -> Self {
         Self {
-            stored: Stored::default(),
+            stored: PoolTokens::default(),
             live: BTreeMap::new(),
             published: BTreeMap::new(),
             needed: slots.iter().map(|slot| (*slot).to_owned()).collect(),

@@ -3,6 +3,7 @@ use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair, SanType};
 use serde_json::{Value, json};
 
 use super::*;
+use crate::pki::fixture;
 
 const YEAR: Duration = SIGNING_DURATION;
 
@@ -43,7 +44,9 @@ fn approved() -> Value {
 
 fn certified(spec: Value) -> Result<Certification, Refusal> {
     let approved = Approved::of(csr(spec, approved()));
-    approved.unwrap().certification(YEAR)
+    let control_plane = fixture::control_plane(3);
+    let taken = reserved(&control_plane);
+    approved.unwrap().certification(YEAR, &taken)
 }
 
 #[test]
@@ -110,6 +113,40 @@ fn a_certificate_says_what_a_kubelet_may_ask_for() {
     // Administrators may create such a request, and machines that are joined by hand use a token.
     for user in ["admin", "system:bootstrap:abcdef"] {
         certified(json!({"username": user})).unwrap();
+    }
+}
+
+/// Some clusters have an approver that approves every request.
+#[test]
+fn what_belongs_to_the_control_plane_is_not_signed_for_others() {
+    let refusal = |user: &str, node: &str, name: &str| {
+        let name = match name.parse() {
+            Ok(address) => SanType::IpAddress(address),
+            Err(_) => SanType::DnsName(name.try_into().unwrap()),
+        };
+        let spec = json!({
+            "signerName": SERVING_SIGNER,
+            "username": user,
+            "usages": ["digital signature", "server auth"],
+            "request": pem(node, vec![name]),
+        });
+        certified(spec).err()
+    };
+    let of_worker = |name: &str| refusal("system:node:w-1", "w-1", name);
+    let endpoint = fixture::control_plane(3).public_endpoint().unwrap().host;
+    for name in ["kubernetes.default", &*endpoint, "cp-1", "*.example.net"] {
+        assert_eq!(of_worker(name), Some(Refusal::ReservedName), "{name}");
+    }
+    for address in ["10.96.0.1", "198.18.0.11", "127.0.0.1"] {
+        let found = of_worker(address);
+        assert_eq!(found, Some(Refusal::ReservedAddress), "{address}");
+    }
+    assert_eq!(of_worker("w-1.example.net"), None);
+    // With `serverTLSBootstrap`, the kubelets of control-plane machines ask, too.
+    for own in ["cp-1", "198.18.0.11"] {
+        assert_eq!(refusal("system:node:cp-1", "cp-1", own), None);
+        assert!(refusal("system:node:cp-2", "cp-2", own).is_some());
+        assert!(refusal("system:bootstrap:abcdef", "cp-1", own).is_some());
     }
 }
 

@@ -141,6 +141,26 @@ pub fn check_reads(cluster: &Cluster<'_>, machine: &Machine) -> Result<()> {
         .filter(|line| !is_expected(line, encrypts))
         .collect();
     ensure!(unexpected.is_empty(), "{unexpected:#?}\n{text}");
+    check_whole_mounts(&text)
+}
+
+/// Checks that lines which all volumes or mounts have come and go only with a whole one. A diff may pair such a line with that
+/// of any neighbour, so they are counted. Each folder that may differ is mounted read-only, and created if it is missing.
+fn check_whole_mounts(diff: &str) -> Result<()> {
+    let added = |words: &str| -> i32 {
+        let lines = diff.lines().filter(|line| line.contains(words));
+        lines
+            .map(|line| i32::from(line.starts_with('+')) - i32::from(line.starts_with('-')))
+            .sum()
+    };
+    let mounts = added("- mountPath: ");
+    for words in ["- hostPath:", "type: DirectoryOrCreate", "readOnly: true"] {
+        let count = added(words);
+        ensure!(
+            count == mounts,
+            "{count} more lines with {words:?}, but {mounts} more mounts:\n{diff}"
+        );
+    }
     Ok(())
 }
 

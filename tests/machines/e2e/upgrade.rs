@@ -31,9 +31,9 @@ const ETCD: &str = "3.6.11-0";
 /// The upgrade from the oldest supported release to [`NEW`]: what machines get, and which releases their API servers run
 /// meanwhile.
 const ALL_STEPS: [[&str; 2]; 11] = [
-    ["v1.34.4 with etcd 3.6.5-0", "v1.34.4"],
-    ["v1.35.12 with etcd 3.6.11-0", "v1.34.4"],
-    ["v1.35.12 with etcd 3.6.11-0", "v1.34.4 v1.35.12"],
+    ["v1.34.12 with etcd 3.6.5-0", "v1.34.12"],
+    ["v1.35.12 with etcd 3.6.11-0", "v1.34.12"],
+    ["v1.35.12 with etcd 3.6.11-0", "v1.34.12 v1.35.12"],
     ["v1.35.12 with etcd 3.6.11-0", "v1.35.12"],
     ["v1.36.8 with etcd 3.6.11-0", "v1.35.12"],
     ["v1.36.8 with etcd 3.6.11-0", "v1.35.12 v1.36.8"],

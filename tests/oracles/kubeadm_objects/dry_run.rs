@@ -39,7 +39,23 @@ impl DryRun {
         existing: &Files,
     ) -> Result<Self> {
         let folder = &control_plane.certificates_dir;
-        let run = kubeadm::dry_run(program, config, folder, existing)?;
+        Self::of(kubeadm::dry_run(program, config, folder, existing)?, folder)
+    }
+
+    /// Runs it for the first machine, with these environment variables.
+    pub fn in_environment(
+        program: &Path,
+        control_plane: &ControlPlane,
+        environment: &[(&str, &str)],
+    ) -> Result<Self> {
+        let config = kubeadm_config::kubeadm_config(control_plane, &control_plane.machines[0]);
+        let folder = &control_plane.certificates_dir;
+        let run = kubeadm::dry_run_in(environment, program, &config, folder, &Files::new())?;
+        Self::of(run, folder)
+    }
+
+    /// `folder` has the certificates.
+    fn of(run: kubeadm::DryRun, folder: &str) -> Result<Self> {
         let ca = run.files.get(&format!("{folder}/ca.crt"));
         let ca = ca.context("kubeadm made no CA")?.content.clone();
         Ok(Self {

@@ -12,6 +12,7 @@ use seedbed::yaml::to_yaml;
 use serde_json::{Value, json};
 
 use super::json_values::{Values, fields, list, one_of, settings, some_of};
+use super::kubelet_values;
 use crate::{known_flags, minimal};
 
 /// Any spec with one or three machines. Only the first machine has settings of its own, because no other one is compared.
@@ -88,6 +89,8 @@ fn args(owner: ArgOwner) -> Values {
     flags.retain(|(name, _)| {
         !name.starts_with("node-cidr-mask-size") && name != "pod-manifest-path"
     });
+    // API servers have to trust the cluster CA, whose folder varies.
+    flags.retain(|(name, _)| owner != ArgOwner::ApiServer || name != "client-ca-file");
     let arg = select(flags).prop_flat_map(move |(name, kind)| {
         value(owner, &name, &kind).prop_map(move |value| Arg {
             name: name.clone(),
@@ -106,6 +109,9 @@ fn args(owner: ArgOwner) -> Values {
 }
 
 fn value(owner: ArgOwner, name: &str, kind: &str) -> BoxedStrategy<String> {
+    if let Some(values) = kubelet_values::of(name).filter(|_| owner == ArgOwner::Kubelet) {
+        return select(values).prop_map(str::to_owned).boxed();
+    }
     let values: &'static [&'static str] = match kind {
         _ if name == "feature-gates" && owner == ArgOwner::Etcd => &["CompactHashCheck=true"],
         _ if name == "feature-gates" => &["AllAlpha=false"],
@@ -121,6 +127,11 @@ fn value(owner: ArgOwner, name: &str, kind: &str) -> BoxedStrategy<String> {
         _ if name == "allow-privileged" => &["true"],
         _ if name == "kubelet-certificate-authority" => &[""],
         _ if name == "authorization-mode" => &["RBAC,Node"],
+        _ if name == "listen-metrics-urls" => &["http://0.0.0.0:2381,https://[::1]:2399"],
+        _ if name == "logging-format" => &["text", "json"],
+        _ if name.ends_with("cipher-suites") => &["TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"],
+        _ if name.starts_with("tls-m") && owner == ArgOwner::Etcd => &["TLS1.2"],
+        _ if name == "tls-min-version" => &["VersionTLS12", "VersionTLS13"],
         _ if name == "cloud-provider" => &["external", ""],
         _ if name == "oidc-issuer-url" => &["https://login.example.net"],
         _ if name == "controllers" => &["*", "*,-ttl,bootstrapsigner"],
@@ -255,6 +266,12 @@ fn kubelet() -> Values {
             "tlsMinVersion": ["VersionTLS13"],
         }),
     );
+    let config = config
+        .prop_filter("one way to shut down", |config| {
+            config["shutdownGracePeriod"].is_null()
+                || config["shutdownGracePeriodByPodPriority"].is_null()
+        })
+        .boxed();
     fields([("config", config), ("extraArgs", args(ArgOwner::Kubelet))])
 }
 

@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::process::Command;
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, PostParams};
 use kube::{Client, ResourceExt};
 use seedbed::crd::ControlPlane;
+use seedbed::manifests::{MERGE_KEYS, strategic_merge};
 use serde_json::{Value, json};
 
 use crate::{minimal, render, sample_configs};
@@ -31,7 +32,10 @@ fn specs() -> Vec<Value> {
           priorityClassName: system-node-critical
           containers:
           - name: kube-apiserver
-            resources: {requests: {cpu: 0.5, memory: 1.5Gi}}
+            resources: {requests: {cpu: 0.5, memory: 1.5Gi}, limits: {cpu: 500m, memory: 2G}}
+            terminationMessagePolicy: ''
+            livenessProbe: {successThreshold: 0}
+            readinessProbe: {successThreshold: 2}
             volumeMounts: [{mountPath: /scratch, name: scratch}]
           - {name: beside, image: a, env: [{name: A, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}]}
           volumes: [{name: scratch, emptyDir: {sizeLimit: 1Gi}}]
@@ -116,7 +120,129 @@ fn of_other_kinds() -> Result<Vec<(String, String)>> {
     places.into_iter().map(read).collect()
 }
 
-/// Sends every static pod to the API server, without storing it.
+/// Fields that make the API server's container invalid, and a word that both refusals have.
+const WRONG_CONTAINERS: &[(&str, &str)] = &[
+    ("resources: {limits: {cpu: 100m}}", "250m"),
+    (
+        "resources: {limits: {memory: 1G}, requests: {memory: 1Gi}}",
+        "1Gi",
+    ),
+    ("resources: {requests: {memory: -1Gi}}", "-1Gi"),
+    ("resources: {requests: {mem: 1Gi}}", "mem"),
+    ("imagePullPolicy: always", "imagePullPolicy"),
+    ("restartPolicy: always", "restartPolicy"),
+    ("terminationMessagePolicy: Logs", "terminationMessagePolicy"),
+    (
+        "securityContext: {seccompProfile: {type: Default}}",
+        "seccompProfile.type",
+    ),
+    ("ports: [{containerPort: 70000}]", "containerPort"),
+    ("ports: [{containerPort: 80, hostPort: 81}]", "hostPort"),
+    ("ports: [{containerPort: 80, protocol: tcp}]", "protocol"),
+    (
+        "ports: [{containerPort: 80, name: prometheus-metrics}]",
+        "prometheus-metrics",
+    ),
+    (
+        "ports: [{containerPort: 80, name: probe-port}]",
+        "probe-port",
+    ),
+    (
+        "volumeMounts: [{mountPath: /a, name: k8s-certs, mountPropagation: Shared}]",
+        "mountPropagation",
+    ),
+    (
+        "volumeMounts: [{mountPath: /a, name: k8s-certs, subPath: /etcd}]",
+        "subPath",
+    ),
+    ("livenessProbe: {successThreshold: 2}", "successThreshold"),
+    ("startupProbe: {successThreshold: 2}", "successThreshold"),
+    ("startupProbe: {failureThreshold: -1}", "failureThreshold"),
+    ("readinessProbe: {httpGet: null}", "readinessProbe"),
+    (
+        "readinessProbe: {httpGet: {scheme: https}}",
+        "httpGet.scheme",
+    ),
+    ("readinessProbe: {httpGet: {port: '6443'}}", "httpGet.port"),
+    (
+        "readinessProbe: {httpGet: null, tcpSocket: {port: 0}}",
+        "tcpSocket.port",
+    ),
+];
+
+/// The same for patches of the rest of its pod.
+const WRONG_PODS: &[(&str, &str)] = &[
+    ("metadata: {labels: {team: a b}}", "a b"),
+    ("metadata: {labels: {a/b/c: d}}", "a/b/c"),
+    ("metadata: {annotations: {a b: c}}", "a b"),
+    ("spec: {dnsPolicy: Host}", "dnsPolicy"),
+    ("spec: {dnsPolicy: None}", "dnsConfig"),
+    ("spec: {nodeSelector: {disk: a b}}", "nodeSelector"),
+    ("spec: {restartPolicy: always}", "restartPolicy"),
+    (
+        "spec: {securityContext: {seccompProfile: {type: Default}}}",
+        "seccompProfile.type",
+    ),
+    (
+        "spec: {tolerations: [{key: a, effect: noSchedule}]}",
+        "noSchedule",
+    ),
+    ("spec: {tolerations: [{key: a, operator: In}]}", "operator"),
+    ("spec: {tolerations: [{effect: NoSchedule}]}", "Exists"),
+    (
+        "spec: {tolerations: [{key: a, operator: Exists, value: b}]}",
+        "Exists",
+    ),
+    (
+        "spec: {volumes: [{name: audit_log, emptyDir: {}}]}",
+        "audit_log",
+    ),
+    (
+        "spec: {volumes: [{name: a, hostPath: {path: /a, type: Folder}}]}",
+        "Folder",
+    ),
+    (
+        "spec: {containers: [{name: log.shipper, image: a}]}",
+        "log.shipper",
+    ),
+    ("spec: {initContainers: [{name: First, image: a}]}", "First"),
+];
+
+/// Checks that Seedbed refuses each wrong patch, and that the API server refuses the patched pod for the same reason.
+async fn wrong_patches_are_invalid(api: &Api<Pod>, dry: &PostParams) -> Result<()> {
+    let rendered = |spec: Value| {
+        let object: ControlPlane = minimal::control_plane(json!({"spec": spec}));
+        render::contents(&object)
+    };
+    let machines = rendered(json!({})).map_err(|error| anyhow!(error))?;
+    let mut files = machines.iter().flat_map(|machine| &machine.machine.files);
+    let file = files.find(|file| file.path.ends_with("/manifests/kube-apiserver.yaml"));
+    let plain: Value = serde_saphyr::from_slice(&file.context("no API server")?.content)?;
+    let containers = WRONG_CONTAINERS.iter().map(|(fields, word)| {
+        let patch = format!("spec: {{containers: [{{name: kube-apiserver, {fields}}}]}}");
+        (patch, *word)
+    });
+    let pods = WRONG_PODS
+        .iter()
+        .map(|(patch, word)| ((*patch).to_owned(), *word));
+    let cases: Vec<(String, &str)> = containers.chain(pods).collect();
+    for (patch, word) in cases {
+        let spec = json!({"patches": [{"target": "kube-apiserver", "patch": patch}]});
+        let ours = rendered(spec).err().unwrap_or_default();
+        ensure!(ours.contains(word), "{patch}: Seedbed says {ours:?}");
+        let change: Value = serde_saphyr::from_str(&patch)?;
+        let merged = strategic_merge(plain.clone(), &change, MERGE_KEYS);
+        let pod = mirrored(&merged.map_err(|error| anyhow!(error))?.to_string())?;
+        match api.create(dry, &pod).await {
+            Err(kube::Error::Api(status))
+                if status.code == 422 && status.message.contains(word) => {}
+            other => bail!("{patch}: the API server says {:?}", other.err()),
+        }
+    }
+    Ok(())
+}
+
+/// Sends every static pod to the API server, without storing it, and then those that Seedbed refuses to render.
 pub async fn are_valid(client: &Client) -> Result<()> {
     let api: Api<Pod> = Api::namespaced(client.clone(), "kube-system");
     let dry = PostParams {
@@ -127,7 +253,7 @@ pub async fn are_valid(client: &Client) -> Result<()> {
         let pod = mirrored(&manifest)?;
         api.create(&dry, &pod).await.context(place)?;
     }
-    Ok(())
+    wrong_patches_are_invalid(&api, &dry).await
 }
 
 /// The mirror pod that the kubelet would create.

@@ -119,7 +119,7 @@ fn openssl<'a>(folder: &Path, arguments: impl Iterator<Item = &'a str>) -> Resul
     Ok(output.stdout)
 }
 
-/// Kubernetes approves the renewal of a kubelet's certificate without a look at all extensions.
+/// Kubernetes approves the renewal of a kubelet's certificate without checking all extensions.
 #[test]
 fn no_request_makes_another_ca() -> Result<()> {
     let document = include_str!("../../../docs/external-cas.md");

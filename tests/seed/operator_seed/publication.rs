@@ -358,18 +358,18 @@ fn what_comes_with_a_later_release_says_so() {
             "spec": {"version": "3.5.21"},
         }));
         space.create(&etcd).await?;
-        let mut gated = control_plane("gated");
-        gated["spec"]["featureGates"] = json!([{"name": "RootlessControlPlane", "enabled": true}]);
-        space.control_plane(gated).await?;
+        let mut older = control_plane("older");
+        older["spec"]["etcd"] = json!({"imageTag": "3.5.24-0"});
+        space.control_plane(older).await?;
 
         let note = space
             .etcd_condition("alone", "Stalled", "True", "NotYetSupported")
             .await?;
         ensure!(note.contains("spec.version"), "{note}");
         let note = space
-            .condition("gated", "Stalled", "True", "NotYetSupported")
+            .condition("older", "Stalled", "True", "InvalidSpec")
             .await?;
-        ensure!(note.contains("spec.featureGates"), "{note}");
+        ensure!(note.contains("spec.etcd.imageTag"), "{note}");
         space
             .event("EtcdCluster", "alone", "NotYetSupported")
             .await?;

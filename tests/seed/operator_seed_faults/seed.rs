@@ -115,7 +115,7 @@ async fn one_bad_object_stops_no_other(space: &Space<'_>, operator: &Operator) -
     publish(space, &good).await?;
 
     space
-        .condition("cp-gated", "Stalled", "True", "NotYetSupported")
+        .condition("cp-gated", "Stalled", "True", "InvalidSpec")
         .await?;
     let message = space
         .condition("cp-broken", "Stalled", "True", "InvalidObject")

@@ -96,6 +96,14 @@ pub(super) async fn marks_follow_the_spec(client: &Client) {
     assert!(!keys.contains(&CONTROL_PLANE), "{keys:?}");
     assert!(keys.contains(&"node.kubernetes.io/not-ready"), "{keys:?}");
 
+    control_plane.machines[0].taints = vec![taint("dedicated", "NoSchedule")];
+    assert!(mark(client, &control_plane).await.in_place);
+    assert!(taint_keys(&first_node(client).await).contains(&"dedicated"));
+    control_plane.machines[0].taints.clear();
+    assert!(mark(client, &control_plane).await.in_place);
+    let without = first_node(client).await;
+    assert_eq!((without.taints, without.labels), (node.taints, node.labels));
+
     // Marking a Node that was deleted meanwhile does not create it again.
     let seen = nodes(client, &names(&control_plane)).await.unwrap();
     let api: Api<Node> = Api::all(client.clone());

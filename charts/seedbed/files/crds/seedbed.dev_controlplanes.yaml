@@ -56,13 +56,13 @@ spec:
             description: The control plane of one cluster.
             properties:
               agent:
-                description: The agent on control-plane machines, by which Seedbed sees and changes their files.
+                description: The agent that reports and updates the files of control-plane machines.
                 properties:
                   enabled:
                     description: Run the agent. Machines get it when they boot from their Secrets again. Default false.
                     type: boolean
                   image:
-                    description: "Its image: that of the operator, best with its digest. Required with `enabled`."
+                    description: "Image of the agent: the operator's image, preferably by digest. Required with `enabled`."
                     maxLength: 512
                     minLength: 1
                     type: string
@@ -806,13 +806,13 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   source:
-                    description: "From where machines that run get the kubelet of `version`, with strategy InPlace. Default: each machine keeps the\nkubelet of its image or package, and you replace it."
+                    description: "Where running machines get the kubelet of `version`, with strategy InPlace. Default: each machine keeps the\nkubelet of its image or package, and you replace it."
                     properties:
                       image:
-                        description: An image that has the program as a file. Machines need containerd.
+                        description: An image that contains the binary. Machines need containerd.
                         properties:
                           path:
-                            description: Path of the program in the image. Default `/usr/bin/kubelet`.
+                            description: Path of the binary in the image. Default `/usr/bin/kubelet`.
                             maxLength: 1024
                             minLength: 2
                             type: string
@@ -820,7 +820,7 @@ spec:
                             - message: path must be an absolute path without '..', '//' and a trailing '/', for example /etc/example
                               rule: self == '/' || (self.matches('^(/[^/]+)+$') && !self.matches('/\\.\\.?(/|$)'))
                           ref:
-                            description: "Reference of the image with its registry, and with `{version}` and `{architecture}` where these stand, such as\n`registry.example.net/kubelet:{version}`. One with a digest has to be changed with each version."
+                            description: "Reference of the image with its registry, and with the placeholders `{version}` and `{architecture}`, such as\n`registry.example.net/kubelet:{version}`. One with a digest has to be changed with each version."
                             maxLength: 512
                             minLength: 1
                             type: string
@@ -831,21 +831,21 @@ spec:
                         - ref
                         type: object
                       manual:
-                        description: "`{}`: you install the program, or a package manager does. `status.rollout` says where it is missing, and each kubelet\nrestarts with it when its machine is next."
+                        description: "`{}`: you install the binary, or a package manager does. `status.rollout` says where it is missing, and each kubelet\nrestarts with it when its machine is next."
                         type: object
                       url:
-                        description: "A web server that has the program as a file. `{}`: the official releases."
+                        description: "A web server that serves the binary. `{}`: the official releases."
                         properties:
                           sha256:
                             additionalProperties:
                               maxLength: 64
                               pattern: ^[0-9a-f]{64}$
                               type: string
-                            description: "SHA-256 of the program by architecture, such as `amd64`. Default: what the server has at the same URL with `.sha256`\nat its end."
+                            description: "SHA-256 of the binary by architecture, such as `amd64`. Default: what the server has at the same URL with `.sha256`\nat its end."
                             maxProperties: 8
                             type: object
                           template:
-                            description: "URL of the program, with `{version}` and `{architecture}` where these stand. Default\n`https://dl.k8s.io/release/{version}/bin/linux/{architecture}/kubelet`."
+                            description: "URL of the binary, with the placeholders `{version}` and `{architecture}`. Default\n`https://dl.k8s.io/release/{version}/bin/linux/{architecture}/kubelet`."
                             maxLength: 1024
                             minLength: 1
                             type: string
@@ -1294,7 +1294,7 @@ spec:
                     - null
                     type: string
                   drain:
-                    description: "InPlace: before which restarts of its kubelet a Node is drained. Never: before none, and it is not cordoned either. Minor:\nbefore another minor release. Always: also before new settings and patch releases. Default Minor, but Nodes whose taints\nkeep pods away are only cordoned. Where etcd is elsewhere, reimaging counts like another minor release. An EtcdCluster\nhas no Nodes."
+                    description: "InPlace: when to drain a Node before its kubelet restarts. Never: neither drain nor cordon it. Minor:\nbefore another minor release. Always: also before new settings and patch releases. Default Minor, but Nodes whose taints\nkeep pods away are only cordoned. Where etcd is elsewhere, reimaging counts like another minor release. An EtcdCluster\nhas no Nodes."
                     enum:
                     - Never
                     - Minor
@@ -1302,7 +1302,7 @@ spec:
                     - null
                     type: string
                   driftPolicy:
-                    description: "What becomes of files that somebody has edited on a machine. Report: they stay, `status.machines` names them, and one for\nwhich something would have to restart holds every rollout InPlace. Overwrite: with strategy InPlace, Seedbed's files come\nback like any other change, each at most once a day. Default Report."
+                    description: "How to handle files that were edited on a machine. Report: they stay, `status.machines` names them, and one for\nwhich something would have to restart holds every rollout InPlace. Overwrite: with strategy InPlace, Seedbed's files come\nback like any other change, each at most once a day. Default Report."
                     enum:
                     - Report
                     - Overwrite
@@ -1317,9 +1317,9 @@ spec:
                     - null
                     type: string
                   windows:
-                    description: "Maintenance windows: a machine is only begun while one of them is open, and then it is finished. Repairs of etcd's\nmembers and certificates that are about to expire never wait. Default: always."
+                    description: "Maintenance windows: a change to a machine starts only in an open window, and may end after it. Repairs of etcd's\nmembers and certificates that are about to expire never wait. Default: always."
                     items:
-                      description: A time that comes again and again, in which machines may be begun.
+                      description: A recurring period in which changes to machines may start.
                       properties:
                         duration:
                           description: How long it is open, a Go duration of 1m to 168h.
@@ -1572,6 +1572,8 @@ spec:
               rule: "has(self.certificates) && has(self.certificates.directory) ? (has(oldSelf.certificates) && has(oldSelf.certificates.directory) ? self.certificates.directory == oldSelf.certificates.directory : self.certificates.directory == '/etc/kubernetes/pki') : !(has(oldSelf.certificates) && has(oldSelf.certificates.directory)) || oldSelf.certificates.directory == '/etc/kubernetes/pki'"
             - message: profile Hardened cannot be turned on or off once the object exists, because it encrypts Secrets in etcd; restore the old profile, or create a new object
               rule: (has(self.profile) && self.profile == 'Hardened') == (has(oldSelf.profile) && oldSelf.profile == 'Hardened')
+            - message: etcd-prefix in apiServer.extraArgs cannot be changed once the object exists, because API servers would find an empty cluster; restore the old value, or create a new object
+              rule: "(has(self.etcd) && has(self.etcd.clusterRef)) || (has(self.apiServer) && has(self.apiServer.extraArgs) ? (has(oldSelf.apiServer) && has(oldSelf.apiServer.extraArgs) ? self.apiServer.extraArgs.map(a, a.name in ['etcd-prefix', 'etcd_prefix'] && a.value != '/registry', a.value) == oldSelf.apiServer.extraArgs.map(a, a.name in ['etcd-prefix', 'etcd_prefix'] && a.value != '/registry', a.value) : self.apiServer.extraArgs.map(a, a.name in ['etcd-prefix', 'etcd_prefix'] && a.value != '/registry', a.value).size() == 0) : !(has(oldSelf.apiServer) && has(oldSelf.apiServer.extraArgs)) || oldSelf.apiServer.extraArgs.map(a, a.name in ['etcd-prefix', 'etcd_prefix'] && a.value != '/registry', a.value).size() == 0)"
             - fieldPath: .rollout.strategy
               message: rollout.strategy InPlace needs an agent on each machine; set agent.enabled and agent.image, too
               rule: "!has(self.rollout) || !has(self.rollout.strategy) || self.rollout.strategy != 'InPlace' || (has(self.agent) && has(self.agent.enabled) && self.agent.enabled)"
@@ -1625,16 +1627,16 @@ spec:
                       format: date-time
                       type: string
                     message:
-                      description: Why, for people.
+                      description: Human-readable details.
                       maxLength: 32768
                       type: string
                     observedGeneration:
-                      description: Generation of the spec that the condition speaks of.
+                      description: Generation of the spec that the condition is based on.
                       format: int64
                       minimum: 0.0
                       type: integer
                     reason:
-                      description: Why, as one word for programs.
+                      description: Machine-readable reason, in CamelCase.
                       maxLength: 1024
                       minLength: 1
                       pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
@@ -1707,12 +1709,12 @@ spec:
                       description: Its API server answers `/readyz` on the machine's own address.
                       type: boolean
                     certificatesExpire:
-                      description: When the first certificate expires that the machine's API server or etcd member serves, RFC 3339.
+                      description: Earliest expiry of the serving certificates of the machine's API server and etcd member, RFC 3339.
                       format: date-time
                       maxLength: 40
                       type: string
                     drift:
-                      description: Files that somebody has edited on the machine since it has booted, or put among its static pods. Only with an agent.
+                      description: Files that were edited on the machine since it booted, or added to its static pod manifests. Only with an agent.
                       items:
                         maxLength: 512
                         minLength: 1
@@ -1752,9 +1754,9 @@ spec:
                       maxLength: 253
                       type: string
                     servedCertificates:
-                      description: When each certificate expires that the machine shows to whoever connects.
+                      description: Expiry of each serving certificate of the machine.
                       items:
-                        description: A certificate that a machine shows to whoever connects.
+                        description: A serving certificate of a machine.
                         properties:
                           expires:
                             description: When it expires, RFC 3339.
@@ -1823,7 +1825,7 @@ spec:
                 maxProperties: 128
                 type: object
               rollout:
-                description: How far changes are on machines that run. Absent with strategy OnBoot.
+                description: Progress of the rollout to running machines. Absent with strategy OnBoot.
                 properties:
                   machine:
                     description: The machine that is being changed. It is finished before another one begins.
@@ -1844,10 +1846,10 @@ spec:
                     - Failed
                     type: string
                   plan:
-                    description: What is to be done. Absent while every machine is up to date.
+                    description: The pending changes. Absent while every machine is up to date.
                     properties:
                       class:
-                        description: "The most that restarts on a machine, beginning with the least: Kubelet, StaticPods, Etcd, AllPods, or Machine if it is\nreimaged. Absent: nothing does, or nobody knows yet."
+                        description: "Highest impact on a machine, from low to high: Kubelet, StaticPods, Etcd, AllPods, or Machine if it is\nreimaged. Absent: nothing restarts, or not known yet."
                         enum:
                         - Kubelet
                         - StaticPods
@@ -1874,7 +1876,7 @@ spec:
                           description: A machine of a plan.
                           properties:
                             edits:
-                              description: Hashes of what somebody has edited on the machine, and the plan overwrites.
+                              description: Hashes of the local edits on the machine that the plan overwrites.
                               items:
                                 maxLength: 16
                                 minLength: 1
@@ -1926,7 +1928,7 @@ spec:
                         - null
                         type: string
                       takenBack:
-                        description: "A machine whose change was taken back: by somebody who did not want its release, or by its agent. No other machine is\ntouched before the plan is approved again."
+                        description: "A machine whose change was reverted: a user cancelled its release, or its agent rolled it back. No other machine is\ntouched before the plan is approved again."
                         maxLength: 63
                         type: string
                       to:

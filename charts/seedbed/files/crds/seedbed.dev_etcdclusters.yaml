@@ -50,13 +50,13 @@ spec:
             description: "One etcd cluster.\n\nA ControlPlane with stacked etcd creates and owns one, and Seedbed reverts changes to it. An EtcdCluster\nthat you create runs on its own machines, and ControlPlanes can use it."
             properties:
               agent:
-                description: The agent on the machines, by which Seedbed sees and changes their files.
+                description: The agent that reports and updates the files of the machines.
                 properties:
                   enabled:
                     description: Run the agent. Machines get it when they boot from their Secrets again. Default false.
                     type: boolean
                   image:
-                    description: "Its image: that of the operator, best with its digest. Required with `enabled`."
+                    description: "Image of the agent: the operator's image, preferably by digest. Required with `enabled`."
                     maxLength: 512
                     minLength: 1
                     type: string
@@ -671,7 +671,7 @@ spec:
                     - null
                     type: string
                   drain:
-                    description: "InPlace: before which restarts of its kubelet a Node is drained. Never: before none, and it is not cordoned either. Minor:\nbefore another minor release. Always: also before new settings and patch releases. Default Minor, but Nodes whose taints\nkeep pods away are only cordoned. Where etcd is elsewhere, reimaging counts like another minor release. An EtcdCluster\nhas no Nodes."
+                    description: "InPlace: when to drain a Node before its kubelet restarts. Never: neither drain nor cordon it. Minor:\nbefore another minor release. Always: also before new settings and patch releases. Default Minor, but Nodes whose taints\nkeep pods away are only cordoned. Where etcd is elsewhere, reimaging counts like another minor release. An EtcdCluster\nhas no Nodes."
                     enum:
                     - Never
                     - Minor
@@ -679,7 +679,7 @@ spec:
                     - null
                     type: string
                   driftPolicy:
-                    description: "What becomes of files that somebody has edited on a machine. Report: they stay, `status.machines` names them, and one for\nwhich something would have to restart holds every rollout InPlace. Overwrite: with strategy InPlace, Seedbed's files come\nback like any other change, each at most once a day. Default Report."
+                    description: "How to handle files that were edited on a machine. Report: they stay, `status.machines` names them, and one for\nwhich something would have to restart holds every rollout InPlace. Overwrite: with strategy InPlace, Seedbed's files come\nback like any other change, each at most once a day. Default Report."
                     enum:
                     - Report
                     - Overwrite
@@ -694,9 +694,9 @@ spec:
                     - null
                     type: string
                   windows:
-                    description: "Maintenance windows: a machine is only begun while one of them is open, and then it is finished. Repairs of etcd's\nmembers and certificates that are about to expire never wait. Default: always."
+                    description: "Maintenance windows: a change to a machine starts only in an open window, and may end after it. Repairs of etcd's\nmembers and certificates that are about to expire never wait. Default: always."
                     items:
-                      description: A time that comes again and again, in which machines may be begun.
+                      description: A recurring period in which changes to machines may start.
                       properties:
                         duration:
                           description: How long it is open, a Go duration of 1m to 168h.
@@ -817,16 +817,16 @@ spec:
                       format: date-time
                       type: string
                     message:
-                      description: Why, for people.
+                      description: Human-readable details.
                       maxLength: 32768
                       type: string
                     observedGeneration:
-                      description: Generation of the spec that the condition speaks of.
+                      description: Generation of the spec that the condition is based on.
                       format: int64
                       minimum: 0.0
                       type: integer
                     reason:
-                      description: Why, as one word for programs.
+                      description: Machine-readable reason, in CamelCase.
                       maxLength: 1024
                       minLength: 1
                       pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
@@ -1103,12 +1103,12 @@ spec:
                       description: Its API server answers `/readyz` on the machine's own address.
                       type: boolean
                     certificatesExpire:
-                      description: When the first certificate expires that the machine's API server or etcd member serves, RFC 3339.
+                      description: Earliest expiry of the serving certificates of the machine's API server and etcd member, RFC 3339.
                       format: date-time
                       maxLength: 40
                       type: string
                     drift:
-                      description: Files that somebody has edited on the machine since it has booted, or put among its static pods. Only with an agent.
+                      description: Files that were edited on the machine since it booted, or added to its static pod manifests. Only with an agent.
                       items:
                         maxLength: 512
                         minLength: 1
@@ -1148,9 +1148,9 @@ spec:
                       maxLength: 253
                       type: string
                     servedCertificates:
-                      description: When each certificate expires that the machine shows to whoever connects.
+                      description: Expiry of each serving certificate of the machine.
                       items:
-                        description: A certificate that a machine shows to whoever connects.
+                        description: A serving certificate of a machine.
                         properties:
                           expires:
                             description: When it expires, RFC 3339.
@@ -1343,7 +1343,7 @@ spec:
                 format: int64
                 type: integer
               rollout:
-                description: How far changes are on its own machines. Absent with strategy OnBoot.
+                description: Progress of the rollout to its own machines. Absent with strategy OnBoot.
                 properties:
                   machine:
                     description: The machine that is being changed. It is finished before another one begins.
@@ -1364,10 +1364,10 @@ spec:
                     - Failed
                     type: string
                   plan:
-                    description: What is to be done. Absent while every machine is up to date.
+                    description: The pending changes. Absent while every machine is up to date.
                     properties:
                       class:
-                        description: "The most that restarts on a machine, beginning with the least: Kubelet, StaticPods, Etcd, AllPods, or Machine if it is\nreimaged. Absent: nothing does, or nobody knows yet."
+                        description: "Highest impact on a machine, from low to high: Kubelet, StaticPods, Etcd, AllPods, or Machine if it is\nreimaged. Absent: nothing restarts, or not known yet."
                         enum:
                         - Kubelet
                         - StaticPods
@@ -1394,7 +1394,7 @@ spec:
                           description: A machine of a plan.
                           properties:
                             edits:
-                              description: Hashes of what somebody has edited on the machine, and the plan overwrites.
+                              description: Hashes of the local edits on the machine that the plan overwrites.
                               items:
                                 maxLength: 16
                                 minLength: 1
@@ -1446,7 +1446,7 @@ spec:
                         - null
                         type: string
                       takenBack:
-                        description: "A machine whose change was taken back: by somebody who did not want its release, or by its agent. No other machine is\ntouched before the plan is approved again."
+                        description: "A machine whose change was reverted: a user cancelled its release, or its agent rolled it back. No other machine is\ntouched before the plan is approved again."
                         maxLength: 63
                         type: string
                       to:

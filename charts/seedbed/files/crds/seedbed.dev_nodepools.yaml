@@ -57,7 +57,7 @@ spec:
                     description: Run the agent. Machines get it when they boot from their Secrets again. Default false.
                     type: boolean
                   image:
-                    description: "Its image: that of the operator, best with its digest. Required with `enabled`."
+                    description: "Image of the agent: the operator's image, preferably by digest. Required with `enabled`."
                     maxLength: 512
                     minLength: 1
                     type: string
@@ -139,13 +139,13 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   source:
-                    description: "From where machines that run get the kubelet of `version`, with strategy InPlace. Default: each machine keeps the\nkubelet of its image or package, and you replace it."
+                    description: "Where running machines get the kubelet of `version`, with strategy InPlace. Default: each machine keeps the\nkubelet of its image or package, and you replace it."
                     properties:
                       image:
-                        description: An image that has the program as a file. Machines need containerd.
+                        description: An image that contains the binary. Machines need containerd.
                         properties:
                           path:
-                            description: Path of the program in the image. Default `/usr/bin/kubelet`.
+                            description: Path of the binary in the image. Default `/usr/bin/kubelet`.
                             maxLength: 1024
                             minLength: 2
                             type: string
@@ -153,7 +153,7 @@ spec:
                             - message: path must be an absolute path without '..', '//' and a trailing '/', for example /etc/example
                               rule: self == '/' || (self.matches('^(/[^/]+)+$') && !self.matches('/\\.\\.?(/|$)'))
                           ref:
-                            description: "Reference of the image with its registry, and with `{version}` and `{architecture}` where these stand, such as\n`registry.example.net/kubelet:{version}`. One with a digest has to be changed with each version."
+                            description: "Reference of the image with its registry, and with the placeholders `{version}` and `{architecture}`, such as\n`registry.example.net/kubelet:{version}`. One with a digest has to be changed with each version."
                             maxLength: 512
                             minLength: 1
                             type: string
@@ -164,21 +164,21 @@ spec:
                         - ref
                         type: object
                       manual:
-                        description: "`{}`: you install the program, or a package manager does. `status.rollout` says where it is missing, and each kubelet\nrestarts with it when its machine is next."
+                        description: "`{}`: you install the binary, or a package manager does. `status.rollout` says where it is missing, and each kubelet\nrestarts with it when its machine is next."
                         type: object
                       url:
-                        description: "A web server that has the program as a file. `{}`: the official releases."
+                        description: "A web server that serves the binary. `{}`: the official releases."
                         properties:
                           sha256:
                             additionalProperties:
                               maxLength: 64
                               pattern: ^[0-9a-f]{64}$
                               type: string
-                            description: "SHA-256 of the program by architecture, such as `amd64`. Default: what the server has at the same URL with `.sha256`\nat its end."
+                            description: "SHA-256 of the binary by architecture, such as `amd64`. Default: what the server has at the same URL with `.sha256`\nat its end."
                             maxProperties: 8
                             type: object
                           template:
-                            description: "URL of the program, with `{version}` and `{architecture}` where these stand. Default\n`https://dl.k8s.io/release/{version}/bin/linux/{architecture}/kubelet`."
+                            description: "URL of the binary, with the placeholders `{version}` and `{architecture}`. Default\n`https://dl.k8s.io/release/{version}/bin/linux/{architecture}/kubelet`."
                             maxLength: 1024
                             minLength: 1
                             type: string
@@ -546,7 +546,7 @@ spec:
                     - null
                     type: string
                   drain:
-                    description: "InPlace: before which restarts of its kubelet a Node is drained. Never: before none. Minor: before another minor release.\nAlways: also before new settings and patch releases. Workers that are reimaged are always drained. Default Minor."
+                    description: "InPlace: when to drain a Node before its kubelet restarts. Never: do not drain it. Minor: before another minor release.\nAlways: also before new settings and patch releases. Workers that are reimaged are always drained. Default Minor."
                     enum:
                     - Never
                     - Minor
@@ -554,7 +554,7 @@ spec:
                     - null
                     type: string
                   driftPolicy:
-                    description: "What becomes of files that somebody has edited on a worker. Report: they stay, `status.machines` names them, and rollouts\nInPlace leave out a worker with another file for its kubelet. Overwrite: with strategy InPlace, Seedbed's files come back\nlike any other change, each at most once a day. Default Report."
+                    description: "How to handle files that were edited on a worker. Report: they stay, `status.machines` names them, and rollouts\nInPlace leave out a worker with another file for its kubelet. Overwrite: with strategy InPlace, Seedbed's files come back\nlike any other change, each at most once a day. Default Report."
                     enum:
                     - Report
                     - Overwrite
@@ -575,9 +575,9 @@ spec:
                     - null
                     type: string
                   windows:
-                    description: "Maintenance windows: a worker is only begun while one of them is open, and then it is finished. Default: always."
+                    description: "Maintenance windows: a change to a worker starts only in an open window, and may end after it. Default: always."
                     items:
-                      description: A time that comes again and again, in which machines may be begun.
+                      description: A recurring period in which changes to machines may start.
                       properties:
                         duration:
                           description: How long it is open, a Go duration of 1m to 168h.
@@ -688,16 +688,16 @@ spec:
                       format: date-time
                       type: string
                     message:
-                      description: Why, for people.
+                      description: Human-readable details.
                       maxLength: 32768
                       type: string
                     observedGeneration:
-                      description: Generation of the spec that the condition speaks of.
+                      description: Generation of the spec that the condition is based on.
                       format: int64
                       minimum: 0.0
                       type: integer
                     reason:
-                      description: Why, as one word for programs.
+                      description: Machine-readable reason, in CamelCase.
                       maxLength: 1024
                       minLength: 1
                       pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
@@ -773,7 +773,7 @@ spec:
                       - version
                       type: object
                     drift:
-                      description: Files that somebody has edited on the machine since it has booted, or put among its static pods. Only with an agent.
+                      description: Files that were edited on the machine since it booted, or added to its static pod manifests. Only with an agent.
                       items:
                         maxLength: 512
                         minLength: 1
@@ -812,9 +812,9 @@ spec:
                       maxLength: 253
                       type: string
                     servedCertificates:
-                      description: When each certificate expires that the machine shows to whoever connects.
+                      description: Expiry of each serving certificate of the machine.
                       items:
-                        description: A certificate that a machine shows to whoever connects.
+                        description: A serving certificate of a machine.
                         properties:
                           expires:
                             description: When it expires, RFC 3339.
@@ -860,7 +860,7 @@ spec:
                 format: int32
                 type: integer
               rollout:
-                description: How far changes are on workers that run. Absent with strategy OnBoot.
+                description: Progress of the rollout to running workers. Absent with strategy OnBoot.
                 properties:
                   machines:
                     description: Workers that are being changed in place. `status.machines` says which ones are being reimaged.
@@ -927,10 +927,10 @@ spec:
                     - Failed
                     type: string
                   plan:
-                    description: What workers are to get. Absent while each of them has it.
+                    description: The pending changes. Absent while every worker is up to date.
                     properties:
                       class:
-                        description: "The most that restarts on a worker: Kubelet, AllPods if the kubelet gets another minor release, for which the worker is\ndrained, or Machine if it is reimaged. Absent: nobody knows yet."
+                        description: "Highest impact on a worker: Kubelet, AllPods if the kubelet gets another minor release, for which the worker is\ndrained, or Machine if it is reimaged. Absent: not known yet."
                         enum:
                         - Kubelet
                         - StaticPods
@@ -940,7 +940,7 @@ spec:
                         - null
                         type: string
                       failure:
-                        description: "Why it has not. Absent: somebody has cancelled its release."
+                        description: "Why it failed. Absent: its release was cancelled."
                         maxLength: 1024
                         type: string
                       from:
@@ -948,16 +948,16 @@ spec:
                         maxLength: 32
                         type: string
                       hash:
-                        description: Changes with every other plan, and when a worker has not taken its change.
+                        description: Changes with every other plan, and when the change fails on a worker.
                         maxLength: 16
                         type: string
                       machines:
-                        description: Workers that have yet to get something, in the order in which they are changed.
+                        description: Workers with pending changes, in the order in which they are changed.
                         items:
                           description: A worker that has yet to get something.
                           properties:
                             edits:
-                              description: Hashes of what somebody has edited on it, and the plan overwrites.
+                              description: Hashes of the local edits on the worker that the plan overwrites.
                               items:
                                 maxLength: 16
                                 minLength: 1
@@ -1003,7 +1003,7 @@ spec:
                         maxLength: 16
                         type: string
                       takenBack:
-                        description: A worker that has not taken its change. No other one is touched before the plan is approved, or the spec changes.
+                        description: A worker whose change failed. No other worker changes until the plan is approved, or the spec changes.
                         maxLength: 63
                         type: string
                       to:

@@ -18,7 +18,7 @@ use crate::agent::disk::machine::{
 use crate::agent::program::{self, KUBELET};
 use crate::agent::restart::{begin, next, note};
 use crate::agent::tests::{fast_folder, settings};
-use crate::agent::{Settings, look};
+use crate::agent::{Settings, scan};
 use crate::machine::{Change, KUBELET_CONFIG, KubeletChange, MachineSpec, NodeFile, RestartStep};
 
 const ADMIN: &str = "/etc/kubernetes/admin.conf";
@@ -90,7 +90,7 @@ fn spec(files: &[&str], answers: bool) -> MachineSpec {
 fn change(settings: &Settings, files: &[&str], answers: bool) -> Change {
     let wanted = spec(files, answers);
     let seen = wanted.seen_files(PKI);
-    let report = look(settings).unwrap();
+    let report = scan(settings).unwrap();
     let [from, to] = ["v1.36.8", "v1.37.1"].map(|version| version.parse().unwrap());
     let kubelet = files.contains(&FLAGS).then_some(KubeletChange {
         from,
@@ -252,7 +252,7 @@ impl Machine {
         self.ask().unwrap();
         assert!(self.has(expected), "{history}");
         assert!(self.others() == self.others, "{history}");
-        assert_eq!(look(&self.settings).unwrap().edited, [""; 0], "{history}");
+        assert_eq!(scan(&self.settings).unwrap().edited, [""; 0], "{history}");
     }
 }
 
@@ -301,7 +301,7 @@ fn a_disk_that_takes_nothing_leaves_no_change_half_made() {
             // Files that were only staged do not take space from others.
             if trouble == Trouble::FullDisk && machine.change.restart.is_some() {
                 changes::resume(&machine.settings).unwrap();
-                let is_noted = look(&machine.settings).unwrap().restart.is_some();
+                let is_noted = scan(&machine.settings).unwrap().restart.is_some();
                 assert!(is_noted || machine.others() == machine.others);
             }
             comes_after(None, trouble);
@@ -317,7 +317,7 @@ fn a_disk_that_takes_nothing_leaves_no_change_half_made() {
 #[test]
 fn an_agent_says_that_its_disk_is_full_before_it_has_to_refuse_a_change() {
     let machine = Machine::new(CHANGES[1], true);
-    let is_full = || look(&machine.settings).unwrap().disk_pressure;
+    let is_full = || scan(&machine.settings).unwrap().disk_pressure;
     assert!(!is_full());
     comes_after(Some(0), Trouble::FullDisk);
     assert!(is_full());
@@ -336,7 +336,7 @@ fn what_does_not_answer_with_its_old_files_either_is_left_with_them() {
             let is_done = machine.ask().is_ok();
             dies_after(None);
             machine.ends_whole(&format!("{files:?}: {steps}"));
-            let report = look(&machine.settings).unwrap();
+            let report = scan(&machine.settings).unwrap();
             assert!(report.rollback_failed);
             let restart = report.restart.unwrap();
             let why = restart.failed.unwrap();

@@ -13,7 +13,7 @@ use crate::agent::disk;
 use crate::agent::disk::machine::is_in;
 use crate::agent::program::KUBELET;
 use crate::agent::restart::{begin, next, note};
-use crate::agent::{Settings, host, look};
+use crate::agent::{Settings, host, scan};
 use crate::machine::{
     Change, KUBELET_CONFIG, KubeletChange, MachineSpec, NodeFile, Refusal, RestartStep,
 };
@@ -69,7 +69,7 @@ impl Machine {
     /// The operator's change that brings these contents, and a kubelet of another minor release.
     fn change(&self, content: &str) -> Change {
         let wanted = spec(content);
-        let lacking = look(&self.settings)
+        let lacking = scan(&self.settings)
             .unwrap()
             .of_kubelet(&wanted.seen_files(PKI));
         let [from, to] = ["v1.36.8", "v1.37.1"].map(|version| version.parse().unwrap());
@@ -144,7 +144,7 @@ fn a_kubelet_that_is_not_healthy_gets_its_old_files_and_its_old_program_back() {
     let expected = [fetch, &restart[..2], &restart[..]].concat();
     assert_eq!(steps, expected);
     assert_eq!(machine.runs(), Some(["old"; 3].map(str::to_owned)));
-    let report = look(&machine.settings).unwrap();
+    let report = scan(&machine.settings).unwrap();
     assert_eq!(report.edited, [""; 0]);
     let why = report.restart.unwrap().failed.unwrap();
     let expected = format!("kubelet has not answered; its new files: {KUBELET_CONFIG}, {FLAGS}");
@@ -190,7 +190,7 @@ fn a_change_that_nobody_begins_is_taken_back_and_one_that_was_begun_is_not() {
     machine.begin(&machine.change("new")).unwrap();
     host::give_up(&machine.settings, "nobody comes").unwrap();
     assert_eq!(machine.runs(), Some(["old"; 3].map(str::to_owned)));
-    let restart = look(&machine.settings).unwrap().restart.unwrap();
+    let restart = scan(&machine.settings).unwrap().restart.unwrap();
     assert_eq!(restart.failed.as_deref(), Some("nobody comes"));
 
     let machine = Machine::new();

@@ -9,14 +9,14 @@ use super::Facts;
 use crate::conditions::{Reason, STALLED};
 use crate::controllers::control_plane::etcd;
 use crate::controllers::machine_secrets::plan::{Plan, Write};
-use crate::domain::{ControlPlane, Etcd, Problem, ProblemReason, Profile};
+use crate::domain::{ControlPlane, Etcd, Problem, ProblemReason, Profile, sha256_hex, show};
 use crate::kube_ext::owner;
-use crate::manifests::api_server_files::ENCRYPTION;
+use crate::manifests::api_server_files::{ENCRYPTION, encryption, has_keys};
 use crate::objects::etcd_cluster::orphaned;
 use crate::objects::names;
-use crate::pki::ServiceAccountKeys;
 use crate::pki::problem::{Defect, PkiProblem};
 use crate::pki::secret_names::{self, ENCRYPTION_KEY, PRIVATE_KEY};
+use crate::pki::{EncryptionKeys, ServiceAccountKeys};
 
 /// What an earlier ControlPlane of this name has left behind for the garbage collector. None of it may be reused.
 pub fn left_over(facts: &Facts<'_>) -> Option<String> {
@@ -113,6 +113,30 @@ pub fn other_encryption_keys(control_plane: &ControlPlane, plan: &Plan) -> Optio
     })
 }
 
+/// Refuses the user's configuration of encryption in place of a published one with our keys, unless it takes them over.
+pub fn dropped_encryption_keys(
+    control_plane: &ControlPlane,
+    keys: Option<&EncryptionKeys>,
+    plan: &Plan,
+) -> Option<Problem> {
+    let api_server = &control_plane.api_server.component;
+    let given = api_server.extra_arg("encryption-provider-config");
+    let (own, keys) = given.filter(|arg| arg.value != ENCRYPTION).zip(keys)?;
+    let ours = sha256_hex(encryption(keys));
+    let had_ours = any_write(plan, ENCRYPTION, |stored, _| stored == ours);
+    (had_ours && !has_keys(&control_plane.files, keys)).then(|| Problem {
+        path: "spec.apiServer.extraArgs".to_owned(),
+        reason: ProblemReason::InvalidSpec,
+        message: format!(
+            "encryption-provider-config is {}, but machines run with the keys of Secret {}, and nobody could read what is \
+             encrypted in etcd without them; remove it, or bring that file with spec.machineConfig.files and keep these keys \
+             in it, with their names, under provider secretbox",
+            show(&own.value),
+            secret_names::encryption(&control_plane.name)
+        ),
+    })
+}
+
 /// Refuses another key for service-account tokens than in a published machine config: other API servers would refuse the tokens
 /// that it signs. With several public keys, somebody is replacing it step by step, which is let through.
 pub fn other_token_key(
@@ -131,6 +155,13 @@ pub fn other_token_key(
 
 /// Whether a published machine config has another version of this file.
 fn replaces(plan: &Plan, path: &str) -> bool {
+    any_write(plan, path, |stored, desired| {
+        desired.is_some_and(|desired| desired != stored)
+    })
+}
+
+/// Whether the plan changes a machine config that has this file, and `holds` for the file's hashes before and after.
+fn any_write(plan: &Plan, path: &str, holds: impl Fn(&str, Option<&str>) -> bool) -> bool {
     let Plan::Publish(writes, _) = plan else {
         return false;
     };
@@ -139,24 +170,24 @@ fn replaces(plan: &Plan, path: &str) -> bool {
         let mut files: BTreeMap<String, String> = serde_json::from_str(files).ok()?;
         files.remove(path)
     };
-    let differ = |write: &Write| match write {
+    let is_meant = |write: &Write| match write {
         Write::MachineConfig {
             desired,
             stored: Some(stored),
-        } => hash(stored)
-            .zip(hash(desired))
-            .is_some_and(|(stored, desired)| stored != desired),
+        } => hash(stored).is_some_and(|stored| holds(&stored, hash(desired).as_deref())),
         _ => false,
     };
-    writes.iter().any(differ)
+    writes.iter().any(is_meant)
 }
 
 #[cfg(test)]
 mod tests {
     use serde_json::json;
+    use zeroize::Zeroizing;
 
     use super::*;
     use crate::controllers::machine_secrets::plan::MachineConfigs;
+    use crate::crd::Arg;
     use crate::domain::UserFile;
     use crate::pki::fixture;
 
@@ -200,6 +231,39 @@ mod tests {
         assert!(!refused(["old", "old"], &["old", "new"]));
         assert!(!refused(["old", "new"], &["new", "old"]));
         assert!(!refused(["new", "new"], &["new"]));
+    }
+
+    #[test]
+    fn published_encryption_keys_give_way_only_to_a_file_that_has_them() {
+        let keys = EncryptionKeys([("key1".to_owned(), Zeroizing::new([7; 32]))].into());
+        let ours = encryption(&keys);
+        let refused = |control_plane: &ControlPlane, published: &str| {
+            let mut plan = replacing(ENCRYPTION, [sha256_hex(published).as_str(), ""]);
+            if let Plan::Publish(writes, _) = &mut plan
+                && let Write::MachineConfig { desired, .. } = &mut writes[0]
+            {
+                desired.annotations_mut().clear();
+            }
+            dropped_encryption_keys(control_plane, Some(&keys), &plan).is_some()
+        };
+        let own = "/etc/kubernetes/kube-apiserver/own.yaml";
+        let mut control_plane = fixture::control_plane(1);
+        control_plane.profile = Profile::Hardened;
+        control_plane.api_server.component.extra_args.push(Arg {
+            name: "encryption-provider-config".to_owned(),
+            value: own.to_owned(),
+        });
+        assert!(refused(&control_plane, &ours));
+        assert!(!refused(&control_plane, "a file of the user"));
+        control_plane.files.push(UserFile {
+            path: own.to_owned(),
+            mode: 0o600,
+            owner: "root:root".to_owned(),
+            content: b"other keys".to_vec().into(),
+        });
+        assert!(refused(&control_plane, &ours));
+        control_plane.files[0].content = ours.as_bytes().to_vec().into();
+        assert!(!refused(&control_plane, &ours));
     }
 
     /// Otherwise, the control plane would wait for a Secret that it does not have.

@@ -27,24 +27,13 @@ fn no_older_copy_forgets_a_machine_that_has_failed() {
     assert_eq!(fence(Some(&failed), &idle), Fence::ResourceVersion);
 }
 
-/// A change in 1.34.8 is known, although the output of its kubeadm was not compared.
 #[test]
 fn a_newer_patch_release_is_told_with_what_machines_get() {
     let told = |version: &str| of_a_newer_patch(version.parse().unwrap());
-    assert_eq!(told("v1.34.4"), "");
-    for (version, gets) in [
-        (
-            "v1.34.5",
-            "what kubeadm v1.34.4 writes, with images of v1.34.5;",
-        ),
-        (
-            "v1.34.8",
-            "what kubeadm v1.34.4 writes and what is known to have changed since, with images of v1.34.8;",
-        ),
-    ] {
-        let told = told(version);
-        assert!(told.contains(gets), "{told}");
-    }
+    assert_eq!(told("v1.34.12"), "");
+    let note = told("v1.34.13");
+    let gets = "what kubeadm v1.34.12 writes, with images of v1.34.13;";
+    assert!(note.contains(gets), "{note}");
 }
 
 /// Nobody renews its certificates, so somebody has to get an alert, also after the operator has restarted.

@@ -62,7 +62,7 @@ pub fn plan(recorded: &[Record], seen: &KeyspaceFacts) -> Plan {
     if let Some(version) = seen.leaky.as_ref().filter(|_| plan.in_use() > 1) {
         plan.notes.push(format!(
             "the ControlPlanes that share it can watch each other's keys, because members run etcd {version}: set \
-             spec.version to 3.7.1 or later and boot the machines anew, one by one"
+             spec.version to 3.7.1 or later and boot the machines again, one by one"
         ));
     }
     for uid in confirmed {
@@ -201,7 +201,7 @@ impl Plan {
             if let Some(version) = seen.leaky.as_ref().filter(|_| joins) {
                 self.awaited.push(format!(
                     "members of etcd 3.7.1 or later, or 3.6.14, for ControlPlane {:?}: those of {version} let a \
-                     control plane watch the keys of others; set spec.version and boot the machines anew, one by one",
+                     control plane watch the keys of others; set spec.version and boot the machines again, one by one",
                     one.name
                 ));
                 continue;

@@ -17,7 +17,7 @@ use crate::objects::ledger::has_booted;
 use crate::rollout::{self, Act};
 
 /// Decides which machine is changed next, and acts on that once it is on record.
-pub fn look_after(observed: &Observed, published: &Arc<Published>, world: &mut World) -> Live {
+pub fn roll_out(observed: &Observed, published: &Arc<Published>, world: &mut World) -> Live {
     let (object, wanted) = (&*observed.cluster, &published.wanted);
     let mut machines = published.cluster.machines.iter();
     let reported = match machines.any(|machine| has_booted(Some(object), &machine.name)) {

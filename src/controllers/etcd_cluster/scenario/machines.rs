@@ -5,7 +5,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use kube::ResourceExt;
 
-use crate::controllers::etcd_cluster::machines::{Machines, Stored};
+use crate::controllers::etcd_cluster::machines::{EtcdSecrets, Machines};
 use crate::controllers::etcd_cluster::plan::rollout::Published;
 use crate::controllers::owned_secrets::{is_nobody_elses, without_false_leftovers};
 use crate::controllers::scenarios::world::{Basis, World};
@@ -57,7 +57,7 @@ pub fn reconcile_machines(
         Ok(cluster) => cluster,
         Err(problems) => return (Machines::stalled(object, problems, &secrets), None),
     };
-    let mut stored = Stored::new(object, &cluster, secrets).unwrap();
+    let mut stored = EtcdSecrets::new(object, &cluster, secrets).unwrap();
     let published = match publish(&mut stored, seed) {
         Ok(configs) => Arc::new(stored.published(configs)),
         Err(blocked) => return (stored.summary(Some(blocked)), None),

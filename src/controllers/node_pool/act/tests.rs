@@ -81,9 +81,17 @@ fn a_node_that_was_admitted_while_the_clock_was_ahead_is_forgotten() {
         };
         slot.admitted.insert(node.to_owned(), approval);
     }
-    let stored = Stored([(SHARED.to_owned(), slot)].into());
+    let stored = PoolTokens([(SHARED.to_owned(), slot)].into());
     let workload = WorkloadView::default();
-    let next = with_change(&stored, Change::default(), issue, "open", &workload, now).unwrap();
+    let next = with_change(
+        &stored,
+        TokenChange::default(),
+        issue,
+        "open",
+        &workload,
+        now,
+    )
+    .unwrap();
     assert!(next.0[SHARED].admitted.keys().eq(["n-1"]));
 }
 
@@ -99,12 +107,20 @@ fn a_node_that_hides_before_it_has_its_label_is_not_forgotten() {
         };
         slot.admitted.insert(node.to_owned(), approval);
     }
-    let stored = Stored([(SHARED.to_owned(), slot)].into());
+    let stored = PoolTokens([(SHARED.to_owned(), slot)].into());
     let workload = WorkloadView {
         unread: ["hidden".to_owned()].into(),
         ..WorkloadView::default()
     };
     let now = Timestamp::UNIX_EPOCH + SignedDuration::from_hours(25);
-    let next = with_change(&stored, Change::default(), issue, "open", &workload, now).unwrap();
+    let next = with_change(
+        &stored,
+        TokenChange::default(),
+        issue,
+        "open",
+        &workload,
+        now,
+    )
+    .unwrap();
     assert!(next.0[SHARED].admitted.keys().eq(["hidden"]));
 }

@@ -213,27 +213,7 @@ pub fn claimed_addresses(node: &Node) -> impl Iterator<Item = IpAddr> {
 /// Names and addresses that no Node, or only one, gets a certificate for. `claims` has the addresses in the status of each
 /// Node.
 fn reserved<'a>(facts: &Facts<'a>, claims: &'a BTreeMap<String, Vec<IpAddr>>) -> Reserved<'a> {
-    let cluster = &facts.pool.cluster;
-    let mut reserved = Reserved {
-        ranges: [&cluster.service_cidrs[..], &cluster.pod_cidrs[..]].concat(),
-        dns_domain: cluster.dns_domain.clone(),
-        ..Reserved::default()
-    };
-    for machine in cluster.machines.iter().chain(&cluster.spares) {
-        reserved.add_name(machine.name.as_str(), None);
-        if let Some(hostname) = &machine.hostname {
-            reserved.add_name(hostname, None);
-        }
-        reserved.add_address(machine.address, None);
-    }
-    let endpoint = cluster.public_endpoint();
-    let host = endpoint.iter().map(|endpoint| &endpoint.host);
-    for name in cluster.api_server.cert_sans.iter().chain(host) {
-        reserved.add_name(name, None);
-        if let Ok(address) = name.parse() {
-            reserved.add_address(address, None);
-        }
-    }
+    let mut reserved = Reserved::of(&facts.pool.cluster);
     if let Workers::Listed(workers) = &facts.pool.workers {
         for worker in workers {
             let Some(name) = worker.name.as_ref().map(NodeName::as_str) else {

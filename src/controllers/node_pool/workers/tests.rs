@@ -48,7 +48,7 @@ async fn read(spec: Value, labelled: Vec<String>) -> Nodes {
 
 async fn read_from(client: &Client, spec: Value) -> Nodes {
     let (observed, pool) = Observed::of_spec(spec);
-    let (workload, stored) = (WorkloadView::default(), Stored::default());
+    let (workload, stored) = (WorkloadView::default(), PoolTokens::default());
     let context = alone(&Clock::manual(Timestamp::UNIX_EPOCH));
     let found = nodes(client, &workload, &pool, &observed, &stored, &context);
     found.await.unwrap()

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use crate::domain::{Component, ControlPlane, Profile, show};
-use crate::manifests::{can_write, parse_go_bool, signs_itself};
+use crate::manifests::{can_write, parse_go_bool, signs_itself, unconfigured_plugin};
 use crate::resolve::fields::Checker;
 
 /// Checks them against what API servers find on their machines, the kubelets and kube-proxy.
@@ -11,6 +11,7 @@ pub fn check(checker: &mut Checker, control_plane: &ControlPlane) {
     audit_log(checker, control_plane);
     admission(checker, &control_plane.api_server.component);
     addresses(checker, control_plane);
+    clients(checker, control_plane);
     kubelets(checker, control_plane);
     privileged_pods(checker, control_plane);
 }
@@ -32,21 +33,9 @@ fn audit_log(checker: &mut Checker, control_plane: &ControlPlane) {
     }
 }
 
-/// Admission plugins that need a configuration: the API server does not start without it.
-const CONFIGURED_PLUGINS: [&str; 2] = ["EventRateLimit", "ImagePolicyWebhook"];
-
-/// Checks that these plugins have a configuration.
+/// Checks that admission plugins have the configuration that they need.
 fn admission(checker: &mut Checker, api_server: &Component) {
-    let args = api_server.extra_args.iter();
-    let lists = args.filter(|arg| arg.name == "enable-admission-plugins");
-    let mut plugins = lists.flat_map(|arg| arg.value.split(','));
-    let configured = plugins.find(|plugin| CONFIGURED_PLUGINS.contains(plugin));
-    let has_file = api_server.extra_arg("admission-control-config-file");
-    if let Some(plugin) = configured.filter(|_| has_file.is_none()) {
-        let message = format!(
-            "enable-admission-plugins has {plugin}, which needs a configuration, or kube-apiserver does not start; name its \
-             file in admission-control-config-file, or take the plugin out"
-        );
+    if let Some(message) = unconfigured_plugin(&api_server.extra_args) {
         checker.invalid("spec.apiServer.extraArgs", message);
     }
 }
@@ -69,13 +58,39 @@ fn addresses(checker: &mut Checker, control_plane: &ControlPlane) {
     }
 }
 
+/// Checks that API servers trust the cluster CA, which signs for kubelets, controllers and Seedbed. The CA is unknown here, so
+/// any sign that the user's file includes it is enough.
+fn clients(checker: &mut Checker, control_plane: &ControlPlane) {
+    let api_server = &control_plane.api_server.component;
+    let Some(given) = api_server.extra_arg("client-ca-file") else {
+        return;
+    };
+    let ca = format!("{}/ca.crt", control_plane.certificates_dir);
+    // A volume may mount the file in another folder.
+    let name = given.value.rsplit('/').next();
+    let is_bundle = control_plane.files.iter().any(|file| {
+        let certificates = memchr::memmem::find_iter(file.content.as_slice(), b"BEGIN CERTIFICATE");
+        file.path.rsplit('/').next() == name && certificates.count() > 1
+    });
+    if given.value != ca && !is_bundle && !mentions(control_plane, &ca) {
+        let message = format!(
+            "client-ca-file is {}, and without the cluster CA in it, API servers refuse kubelets, controllers and Seedbed; \
+             remove it, or write the cluster CA and your own into that file by spec.machineConfig, for example by a command \
+             that appends {ca}",
+            show(&given.value)
+        );
+        checker.invalid("spec.apiServer.extraArgs", message);
+    }
+}
+
 /// Checks that API servers can verify kubelets, if they are told to. With profile `Hardened` they can.
 fn kubelets(checker: &mut Checker, control_plane: &ControlPlane) {
     let api_server = &control_plane.api_server.component;
     let ca = api_server.extra_arg("kubelet-certificate-authority");
     if control_plane.profile >= Profile::Hardened
         || ca.is_none_or(|ca| ca.value.is_empty())
-        || has_own_certificate(control_plane)
+        // A kubelet looks for this file before it signs a certificate.
+        || mentions(control_plane, "kubelet.crt")
     {
         return;
     }
@@ -91,14 +106,14 @@ fn kubelets(checker: &mut Checker, control_plane: &ControlPlane) {
     }
 }
 
-/// Whether the user's files or commands name the certificate that a kubelet looks for before it signs one.
-fn has_own_certificate(control_plane: &ControlPlane) -> bool {
+/// Whether the user's files or commands name a file, which they may then read or write.
+pub fn mentions(control_plane: &ControlPlane, name: &str) -> bool {
     let files = control_plane.files.iter();
     let files = files.flat_map(|file| [file.path.as_bytes(), file.content.as_slice()]);
     let commands = control_plane.pre_commands.iter();
     let commands = commands.chain(&control_plane.post_commands);
     let mut texts = files.chain(commands.map(String::as_bytes));
-    texts.any(|text| memchr::memmem::find(text, b"kubelet.crt").is_some())
+    texts.any(|text| memchr::memmem::find(text, name.as_bytes()).is_some())
 }
 
 /// Checks that API servers take the pods of kube-proxy, which are privileged.
@@ -228,5 +243,31 @@ mod tests {
         assert_eq!(found, [expected]);
         let without = json!({"apiServer": api_server, "kubeProxy": {"disabled": true}});
         assert_eq!(problems(&without), [""; 0]);
+    }
+
+    /// The file replaces the cluster CA, and people expect it to add to that.
+    #[test]
+    fn api_servers_trust_the_cluster_ca() {
+        let own = "/etc/kubernetes/pki/clients.pem";
+        let with = |file: &str, config: Value| {
+            let api_server = json!({"extraArgs": args("client-ca-file", file)});
+            problems(&json!({"apiServer": api_server, "machineConfig": config}))
+        };
+        let holding = |count: usize| {
+            let content = "-----BEGIN CERTIFICATE-----\n".repeat(count);
+            json!({"files": [{"path": own, "content": content}]})
+        };
+        for (file, config) in [(own, json!({})), (own, holding(1)), ("", json!({}))] {
+            let found = with(file, config);
+            let start = format!("spec.apiServer.extraArgs: client-ca-file is {file:?}, ");
+            assert!(
+                found.len() == 1 && found[0].starts_with(&start),
+                "{found:?}"
+            );
+        }
+        let append = format!("cat /etc/kubernetes/pki/ca.crt >> {own}");
+        assert_eq!(with(own, json!({"preCommands": [append]})), [""; 0]);
+        assert_eq!(with(own, holding(2)), [""; 0]);
+        assert_eq!(with("/etc/kubernetes/pki/ca.crt", json!({})), [""; 0]);
     }
 }

@@ -84,6 +84,7 @@ fn what_excludes_the_users_arguments_is_left_out() {
     let oidc = json!([
         {"name": "oidc-issuer-url", "value": "https://login.example.net"},
         {"name": "oidc-client-id", "value": "kubernetes"},
+        {"name": "anonymous-auth", "value": "true"},
     ]);
     for found in [
         with("anonymous-auth", "true"),
@@ -124,6 +125,60 @@ fn a_plugin_that_the_user_turns_off_is_not_turned_on() {
     let found = api_server(&json!({"extraArgs": off}));
     let given = args(&found.api_server.component);
     assert_eq!(given["enable-admission-plugins"], "NodeRestriction");
+}
+
+#[test]
+fn the_users_plugins_are_added_to_those_of_the_profile() {
+    let plugins = |profile: &str, on: &str, more: &[(&str, &str)]| {
+        let mut given = vec![json!({"name": PLUGINS, "value": on})];
+        for (name, value) in more {
+            given.push(json!({"name": name, "value": value}));
+        }
+        let found = resolved(profile, json!({"apiServer": {"extraArgs": given}}));
+        let list = found.api_server.component.extra_arg(PLUGINS);
+        list.unwrap().value.clone()
+    };
+    let own = "AlwaysPullImages";
+    assert_eq!(plugins("Kubeadm", own, &[]), own);
+    let restricted = "AlwaysPullImages,NodeRestriction";
+    assert_eq!(plugins("Standard", own, &[]), restricted);
+    assert_eq!(plugins("Standard", restricted, &[]), restricted);
+    assert_eq!(plugins("Standard", "", &[]), "NodeRestriction");
+    let off = ("disable-admission-plugins", "NodeRestriction");
+    assert_eq!(plugins("Standard", own, &[off]), own);
+    assert_eq!(
+        plugins("Hardened", own, &[]),
+        "AlwaysPullImages,NodeRestriction,DenyServiceExternalIPs,EventRateLimit"
+    );
+    let file = ("admission-control-config-file", "/etc/kubernetes/pki/a");
+    assert_eq!(
+        plugins("Hardened", own, &[off, file]),
+        "AlwaysPullImages,DenyServiceExternalIPs"
+    );
+}
+
+#[test]
+fn arguments_that_silently_undo_profile_hardened_are_refused() {
+    let oidc = json!([
+        {"name": "oidc-issuer-url", "value": "https://login.example.net"},
+        {"name": "oidc-client-id", "value": "kubernetes"},
+    ]);
+    let plain = json!([{"name": "encryption-provider-config", "value": ""}]);
+    for (given, words) in [
+        (oidc, "name that in authentication-config"),
+        (plain, "encryption-provider-config is empty"),
+    ] {
+        let problems = |profile: &str| {
+            let spec = json!({"profile": profile, "apiServer": {"extraArgs": given}});
+            let object: crd::ControlPlane = minimal::control_plane(json!({"spec": spec}));
+            let problems = resolve(&object, &Inputs::default()).err();
+            problems.unwrap_or_default()
+        };
+        let found = problems("Hardened");
+        let is_said = found.len() == 1 && found[0].message.contains(words);
+        assert!(is_said, "{found:?}");
+        assert!(problems("Standard").is_empty(), "{given}");
+    }
 }
 
 /// A CA can be replaced only once all certificates that it has signed are renewed.

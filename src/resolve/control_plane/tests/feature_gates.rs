@@ -59,6 +59,12 @@ fn a_gate_that_the_release_has_not_or_cannot_change_is_refused_with_the_fix() {
             "means RSA-2048 keys, but certificates.keyAlgorithm is ECDSA-P256",
         ),
         (
+            "v1.37.1",
+            "RootlessControlPlane",
+            true,
+            "remove it, and use profile Hardened",
+        ),
+        (
             "v1.34.4",
             "AllAlpha",
             true,
@@ -68,6 +74,7 @@ fn a_gate_that_the_release_has_not_or_cannot_change_is_refused_with_the_fix() {
         let found = problems(&given(version, name, enabled));
         assert_eq!(found.len(), 1, "{found:?}");
         assert_eq!(found[0].path, format!("spec.featureGates[{name}]"));
+        assert_eq!(found[0].reason, ProblemReason::InvalidSpec);
         assert!(found[0].message.contains(words), "{}", found[0]);
     }
 }

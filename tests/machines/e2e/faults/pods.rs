@@ -18,9 +18,9 @@ const NOBODY: &str = "nobody";
 
 /// F5.
 pub fn argument_is_wrong(trial: &mut Trial<'_>) -> Result<String> {
-    trial.set_argument("tls-min-version", "VersionTLS99")?;
+    trial.set_argument("leader-elect-resource-lock", "nonsense")?;
     let (machine, why) = wait_failed(&trial.cluster, LIMIT)?;
-    let named = ["kube-scheduler", "--tls-min-version"];
+    let named = ["kube-scheduler", "--leader-elect-resource-lock"];
     ensure!(named.iter().all(|name| why.contains(name)), "{why}");
     let changed = trial.changed()?;
     ensure!(changed.is_empty(), "{changed:?}");

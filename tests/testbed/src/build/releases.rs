@@ -8,34 +8,56 @@ use super::super::{cache, progress};
 use super::{Component, go_build, source};
 
 /// The newest available patch release of each older minor release.
-pub const OLDER_RELEASES: [&str; 3] = ["1.34.4", "1.35.12", "1.36.8"];
+pub const OLDER_RELEASES: [&str; 3] = ["1.34.12", "1.35.12", "1.36.8"];
 
 /// The path of a program of any Kubernetes release, such as `1.36.8`. All programs of a release are one binary, which takes
 /// minutes to build if it is missing.
 pub fn of_release(program: &str, version: &str) -> Result<PathBuf> {
+    let folder = folder_of(version)?;
+    let _lock = cache::lock(&folder.join("lock"), &format!("build kubernetes {version}"))?;
+    build(&folder, version, "kubernetes", ".")?;
+    let named = folder.join(program);
+    if !named.exists() {
+        std::os::unix::fs::symlink("kubernetes", &named)?;
+    }
+    Ok(named)
+}
+
+/// The path of kubeadm of any Kubernetes release. Builds only kubeadm, and nothing if [`of_release`] has built that release.
+pub fn kubeadm_of(version: &str) -> Result<PathBuf> {
+    let folder = folder_of(version)?;
+    if folder.join("kubernetes").exists() {
+        return of_release("kubeadm", version);
+    }
+    let _lock = cache::lock(&folder.join("lock"), &format!("build kubeadm {version}"))?;
+    let package = "k8s.io/kubernetes/cmd/kubeadm";
+    build(&folder, version, "kubeadm-alone", package)
+}
+
+fn folder_of(version: &str) -> Result<PathBuf> {
     let folder = cache::cache_dir()?
         .join("bin/kubernetes-of-releases")
         .join(version);
     std::fs::create_dir_all(&folder)?;
-    let _lock = cache::lock(&folder.join("lock"), &format!("build kubernetes {version}"))?;
-    let built = folder.join("kubernetes");
+    Ok(folder)
+}
+
+/// Builds a Go package as `name`, unless that exists. The caller holds the folder's lock.
+fn build(folder: &Path, version: &str, name: &str, package: &str) -> Result<PathBuf> {
+    let built = folder.join(name);
     if !built.exists() {
         let main = Component::Kubernetes.source().join("main.go");
         std::fs::copy(main, folder.join("main.go"))?;
         std::fs::write(folder.join("go.mod"), release_module(version)?)?;
         let flags = Component::Kubernetes.linker_flags(version)?;
         let fresh = folder.join("new");
-        let mut go = go_build(&folder, &flags, &fresh);
-        go.args(["-mod=mod", "."]);
+        let mut go = go_build(folder, &flags, &fresh);
+        go.args(["-mod=mod", package]);
         let log = folder.join("build.log");
-        progress::run(&format!("build kubernetes {version}"), &go, &log)?;
+        progress::run(&format!("build {name} {version}"), &go, &log)?;
         std::fs::rename(&fresh, &built)?;
     }
-    let named = folder.join(program);
-    if !named.exists() {
-        std::os::unix::fs::symlink("kubernetes", &named)?;
-    }
-    Ok(named)
+    Ok(built)
 }
 
 /// A `go.mod` that requires a release of Kubernetes. Kubernetes itself requires its staging modules as v0.0.0 and replaces them

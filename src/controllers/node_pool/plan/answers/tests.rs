@@ -10,7 +10,7 @@ use crate::controllers::node_pool::workload_view::WorkloadView;
 use crate::controllers::scenarios::field::Workload;
 use crate::controllers::scenarios::joining;
 use crate::tokens::format::Live;
-use crate::tokens::{Stored, Token};
+use crate::tokens::{PoolTokens, Token};
 
 /// How many of `count` addresses of a Node are used, for the table of bounds.
 pub fn addresses_counted(count: usize) -> usize {
@@ -118,7 +118,7 @@ fn a_machine_of_an_open_pool_joins_again_after_a_lifetime_of_its_token() {
     };
     let decided = |workload: &WorkloadView, since: Duration| {
         let facts = Facts {
-            stored: &Stored(BTreeMap::from([(SHARED.to_owned(), slot.clone())])),
+            stored: &PoolTokens(BTreeMap::from([(SHARED.to_owned(), slot.clone())])),
             now: Timestamp::UNIX_EPOCH + since,
             ..Facts::of_new(&observed, &pool, workload)
         };
@@ -156,7 +156,7 @@ fn a_machine_keeps_its_token_for_as_long_as_it_waits_for_its_certificate() {
             ..WorkloadView::default()
         };
         let facts = Facts {
-            stored: &Stored(BTreeMap::from([("w-1".to_owned(), slot.clone())])),
+            stored: &PoolTokens(BTreeMap::from([("w-1".to_owned(), slot.clone())])),
             now: Timestamp::UNIX_EPOCH + 2 * pool.token_ttl,
             ..Facts::of_new(&observed, &pool, &workload)
         };

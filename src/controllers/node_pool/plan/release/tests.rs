@@ -19,7 +19,7 @@ use crate::domain::NodePool;
 use crate::minimal;
 use crate::objects::secrets::with_desired;
 use crate::rollout::workers;
-use crate::tokens::Stored;
+use crate::tokens::PoolTokens;
 use crate::tokens::format::Live;
 use crate::tokens::issue::issue;
 
@@ -242,7 +242,7 @@ impl World {
     /// The writes of the next batch; `true`: nothing is left, leaving Nodes are drained, and the next release is requested.
     fn batch(&self) -> (Vec<Edit>, bool) {
         self.with_facts(|facts| {
-            let tokens = |stored: &Stored| put(facts.maker().tokens(stored).unwrap());
+            let tokens = |stored: &PoolTokens| put(facts.maker().tokens(stored).unwrap());
             let edits = match plan(facts) {
                 Next::Store(change) => {
                     let (pool, workload) = (&self.pool.name, &self.workload);

@@ -1,0 +1,69 @@
+//! How far a reconcile of a ControlPlane got, with what it knew by then. Pure.
+
+use super::live::Live;
+use super::observe::Observed;
+use crate::controllers::machine_secrets::plan::Blocked;
+use crate::crd::EtcdCluster;
+use crate::domain::{NodeName, Problem};
+use crate::resolve::control_plane::Resolved;
+use crate::rollout::{Closed, Decision, Upgrade};
+
+/// The stage at which a reconcile has ended. The status keeps what it says about later ones.
+pub enum Progress<'a> {
+    /// The object is paused, so nothing was checked.
+    Paused,
+    /// The spec cannot be resolved.
+    Invalid(&'a Observed, Vec<Problem>),
+    /// Some machine configs are missing or out of date.
+    Blocked(&'a Observed, &'a Resolved, Blocked),
+    /// The machine configs are published, and the machines have been probed.
+    Probed(&'a Observed, &'a Resolved, Box<Probed>),
+}
+
+/// What the machines have answered, and what follows from that.
+pub struct Probed {
+    pub live: Live,
+    /// Machines that serve although their release is requested.
+    pub held: Vec<NodeName>,
+    /// `None`: the status keeps what it says.
+    pub rollout: Option<Box<Next>>,
+}
+
+/// The next step of a rollout, and of an upgrade to a later minor release.
+pub struct Next {
+    pub decision: Decision,
+    pub upgrade: Option<Upgrade>,
+    pub closed: Option<Closed>,
+}
+
+impl Progress<'_> {
+    /// What was read from the seed, if the reconcile got that far.
+    pub fn observed(&self) -> Option<&Observed> {
+        match self {
+            Self::Paused => None,
+            Self::Invalid(observed, _)
+            | Self::Blocked(observed, ..)
+            | Self::Probed(observed, ..) => Some(observed),
+        }
+    }
+
+    /// The resolved spec, if the reconcile got that far.
+    pub fn resolved(&self) -> Option<&Resolved> {
+        match self {
+            Self::Paused | Self::Invalid(..) => None,
+            Self::Blocked(_, resolved, _) | Self::Probed(_, resolved, _) => Some(resolved),
+        }
+    }
+
+    /// The EtcdCluster of the control plane, if it was read and exists.
+    pub fn etcd(&self) -> Option<&EtcdCluster> {
+        self.observed()?.etcd.as_ref()
+    }
+}
+
+impl Probed {
+    /// What is left of an upgrade to a later minor release.
+    pub fn upgrade(&self) -> Option<&Upgrade> {
+        self.rollout.as_ref()?.upgrade.as_ref()
+    }
+}

@@ -1,0 +1,161 @@
+//! Checks the patched command line of a component as a whole, and against the probes and mounts of its container.
+
+use std::net::{IpAddr, SocketAddr};
+
+use k8s_openapi::api::core::v1::{Container, Probe};
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+
+use super::pod_spec::probes;
+use crate::crd::Arg;
+use crate::domain::show;
+use crate::manifests::arg_needs::{read_by, unconfigured_plugin};
+use crate::manifests::args::last_value;
+use crate::manifests::forbidden::{ArgOwner, rival_args};
+use crate::manifests::volumes::Volumes;
+
+/// Checks that the component starts and answers its probes. `before` is its container without patches.
+pub(super) fn starts(owner: ArgOwner, before: &Container, after: &Container) -> Result<(), String> {
+    // The kubelet fills in variables, so their values are not known here.
+    if words(after).any(|word| word.contains("$(")) {
+        return Ok(());
+    }
+    let args = args(owner, after);
+    let fault = rival(owner, &args)
+        .or_else(|| unconfigured_plugin(&args))
+        .or_else(|| file_fault(owner, &args, before, after))
+        .or_else(|| probes(after).find_map(|probe| unanswered(&args, before, after, probe)));
+    fault.map_or(Ok(()), Err)
+}
+
+/// The command line.
+pub(super) fn words(container: &Container) -> impl Iterator<Item = &String> {
+    container.command.iter().chain(&container.args).flatten()
+}
+
+/// The flags of the command line, without those that an empty value takes back.
+fn args(owner: ArgOwner, container: &Container) -> Vec<Arg> {
+    let mut words = words(container).peekable();
+    let mut args: Vec<Arg> = Vec::new();
+    while let Some(word) = words.next() {
+        let Some(flag) = word.strip_prefix('-') else {
+            continue;
+        };
+        let (name, value) = match flag.split_once('=') {
+            Some(both) => both,
+            None => {
+                let next = words.next_if(|next| !next.starts_with('-'));
+                (flag, next.map_or("true", String::as_str))
+            }
+        };
+        let name = owner.flag_name(name.trim_start_matches('-'));
+        if value.is_empty() {
+            args.retain(|arg| arg.name != name);
+        } else {
+            let value = value.to_owned();
+            args.push(Arg { name, value });
+        }
+    }
+    args
+}
+
+/// Whether no later argument has the same name.
+fn takes_effect(args: &[Arg], arg: &Arg) -> bool {
+    last_value(args, &arg.name) == Some(arg.value.as_str())
+}
+
+fn rival(owner: ArgOwner, args: &[Arg]) -> Option<String> {
+    // Without such a list, `rival_args` assumes the default one, which a patch may have removed.
+    let no_plugins = Arg {
+        name: "enable-admission-plugins".to_owned(),
+        value: String::new(),
+    };
+    let all = [args, &[no_plugins]].concat();
+    let (index, why) = rival_args(owner, &all).into_iter().next()?;
+    Some(format!("{} {why}", show(&all[index].name)))
+}
+
+/// A file that the component cannot read, or a log that it cannot write.
+fn file_fault(
+    owner: ArgOwner,
+    args: &[Arg],
+    before: &Container,
+    after: &Container,
+) -> Option<String> {
+    let (volumes, program) = (Volumes::of(after), owner.program());
+    if let Some(log) = last_value(args, "audit-log-path")
+        && volumes.is_read_only(log)
+    {
+        return Some(format!(
+            "audit-log-path is {}, where {program} cannot write, because its pod mounts that read-only; set readOnly: false",
+            show(log)
+        ));
+    }
+    // The user's own image may contain any file.
+    if after.image != before.image {
+        return None;
+    }
+    let mut files = args
+        .iter()
+        .flat_map(|arg| read_by(arg).map(move |file| (arg, file)));
+    let (arg, file) = files.find(|(arg, file)| !volumes.has(file) && takes_effect(args, arg))?;
+    Some(format!(
+        "{} names {}, which {program} cannot read, because its pod does not mount it; add a volume and its mount",
+        show(&arg.name),
+        show(file)
+    ))
+}
+
+/// A probe that asks at the component's port, but where it does not listen. At another port, another container may answer.
+fn unanswered(
+    args: &[Arg],
+    before: &Container,
+    after: &Container,
+    probe: &Probe,
+) -> Option<String> {
+    let get = probe.http_get.as_ref()?;
+    let port = match &get.port {
+        IntOrString::Int(number) => *number,
+        IntOrString::String(name) => {
+            let mut ports = after.ports.iter().flatten();
+            ports
+                .find(|port| port.name.as_ref() == Some(name))?
+                .container_port
+        }
+    };
+    if port != before.ports.as_ref()?.first()?.container_port {
+        return None;
+    }
+    let host = get.host.as_deref().filter(|host| !host.is_empty());
+    let asked = host.map(str::parse::<IpAddr>).transpose().ok()?;
+    // Without a host, the kubelet asks at the machine's address.
+    let answers =
+        |at: IpAddr| at.is_unspecified() || asked.map_or(!at.is_loopback(), |asked| asked == at);
+    let is_served = |url: &str| {
+        let at = url
+            .split_once("://")
+            .and_then(|(_, at)| at.parse::<SocketAddr>().ok());
+        at.is_none_or(|at| i32::from(at.port()) == port && answers(at.ip()))
+    };
+    let (flag, is_answered) = match last_value(args, "bind-address") {
+        Some(address) => ("bind-address", answers(address.parse().ok()?)),
+        None => {
+            // etcd answers probes at its client URLs, too.
+            let lists = [
+                "listen-metrics-urls",
+                "listen-client-urls",
+                "listen-client-http-urls",
+            ];
+            let given = lists.into_iter().filter_map(|list| last_value(args, list));
+            (
+                lists[0],
+                given.flat_map(|urls| urls.split(',')).any(is_served),
+            )
+        }
+    };
+    let value = last_value(args, flag).filter(|_| !is_answered)?;
+    Some(format!(
+        "{flag} is {}, but the kubelet probes port {port} of {}; listen there, too, or patch httpGet of the probes",
+        show(value),
+        host.unwrap_or("the machine's address")
+    ))
+}
