@@ -1224,7 +1224,7 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - message: podCIDRs and serviceCIDRs (default 10.96.0.0/12) must not overlap; use separate ranges
-                  rule: "!has(self.podCIDRs) || self.podCIDRs.all(p, !isCIDR(p) || (has(self.serviceCIDRs) ? self.serviceCIDRs.all(s, !isCIDR(s) || (!cidr(p).containsCIDR(cidr(s)) && !cidr(s).containsCIDR(cidr(p)))) : (!cidr(p).containsCIDR(cidr('10.96.0.0/12')) && !cidr('10.96.0.0/12').containsCIDR(cidr(p)))))"
+                  rule: "!has(self.podCIDRs) || self.podCIDRs.all(p, !isCIDR(p) || (has(self.serviceCIDRs) ? self.serviceCIDRs.all(s, !isCIDR(s) || ((p.contains(':') || !cidr(p).containsCIDR(cidr(s))) && !cidr(s).containsCIDR(cidr(p)))) : ((p.contains(':') || !cidr(p).containsCIDR(cidr('10.96.0.0/12'))) && !cidr('10.96.0.0/12').containsCIDR(cidr(p)))))"
                 - message: podCIDRs must have a range of each family that serviceCIDRs (default 10.96.0.0/12) have; add one
                   rule: "!has(self.podCIDRs) || self.podCIDRs.size() == 0 || self.podCIDRs.exists(p, !isCIDR(p)) || (has(self.serviceCIDRs) ? self.serviceCIDRs.exists(s, !isCIDR(s)) || [4, 6].all(f, !self.serviceCIDRs.exists(c, cidr(c).ip().family() == f) || self.podCIDRs.exists(c, cidr(c).ip().family() == f)) : self.podCIDRs.exists(p, cidr(p).ip().family() == 4))"
               patches:

@@ -36,6 +36,9 @@ use stand_ins::{Secrets, StandIns};
 /// Not compared is what only the first boot reads, such as the founding members of etcd, and what only the operator
 /// reads, such as drain.timeout: `kubectl diff` shows that.
 ///
+/// Some fields cannot be changed once an object exists, such as network.serviceCIDRs. This command shows such a change
+/// like any other: `kubectl apply --dry-run=server` tells whether it is allowed.
+///
 /// Exits with 0 if nothing differs, 1 if something does, and 2 on an error.
 #[derive(Args)]
 pub(super) struct Diff {

@@ -11,8 +11,11 @@
 mod defaults;
 mod documents;
 mod error;
+mod host_files;
 mod kubeadm;
 mod left_out;
+mod name;
+mod repeated;
 mod translation;
 mod v1beta3;
 

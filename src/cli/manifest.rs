@@ -38,18 +38,21 @@ pub(super) enum ManifestError {
         "{0} holds no ControlPlane, EtcdCluster or NodePool of {API_VERSION}; give at least one"
     )]
     Nothing(String),
+    #[error(
+        "{0} holds a kubeadm configuration; turn it into a ControlPlane with `seedbed import -f FILE`"
+    )]
+    Kubeadm(String),
     #[error("there are two objects {0}; remove one")]
     Twice(String),
     #[error(
         "the objects are of several namespaces: {0}; give those of one, because no reference leaves its namespace"
     )]
     Namespaces(String),
-    #[error("{kind} {name:?}")]
+    #[error("{kind} {name:?}: {fault}")]
     Type {
         kind: String,
         name: String,
-        #[source]
-        source: serde_path_to_error::Error<serde_json::Error>,
+        fault: String,
     },
     #[error("{kind} {name:?}: unknown field {field}; check its spelling and place")]
     UnknownField {
@@ -109,6 +112,10 @@ pub(super) fn read(paths: &[PathBuf]) -> Result<Manifest, ManifestError> {
     let names = manifest.names();
     if names.is_empty() {
         let paths: Vec<_> = paths.iter().map(|path| input::name(path)).collect();
+        let is_kubeadm = |one: &Value| text(one, "/apiVersion").starts_with("kubeadm.k8s.io/");
+        if others.iter().any(is_kubeadm) {
+            return Err(ManifestError::Kubeadm(paths.join(", ")));
+        }
         return Err(ManifestError::Nothing(paths.join(", ")));
     }
     if let Some(pair) = names.windows(2).find(|pair| pair[0] == pair[1]) {
@@ -240,11 +247,31 @@ fn documents(name: &str, text: Vec<u8>) -> Result<Vec<Value>, ManifestError> {
 }
 
 fn typed<T: DeserializeOwned>(document: &Value) -> Result<T, ManifestError> {
-    serde_path_to_error::deserialize(document).map_err(|source| ManifestError::Type {
+    serde_path_to_error::deserialize(document).map_err(|error| ManifestError::Type {
         kind: text(document, "/kind"),
         name: text(document, "/metadata/name"),
-        source,
+        fault: with_fix(&error),
     })
+}
+
+/// The error, and the fix if the value has a type that is usual with kubeadm.
+fn with_fix(error: &serde_path_to_error::Error<serde_json::Error>) -> String {
+    let (path, fault) = (error.path().to_string(), error.inner().to_string());
+    let Some(found) = fault.strip_prefix("invalid type: ") else {
+        return error.to_string();
+    };
+    let scalars = ["integer", "floating point", "boolean"];
+    let is_scalar = scalars.iter().any(|scalar| found.starts_with(*scalar));
+    let fix = match path.rsplit('.').next() {
+        Some("extraArgs" | "kubeletExtraArgs") => {
+            "write a list of name and value, as in [{name: v, value: \"2\"}]"
+        }
+        Some("endpoint") => "write host and port, as in {host: api.example.net, port: 6443}",
+        Some("patch") => "write it as a block string, below `patch: |`",
+        _ if is_scalar && found.ends_with("expected a string") => "put it in quotes",
+        _ => return error.to_string(),
+    };
+    format!("{error}; {fix}")
 }
 
 fn text(document: &Value, pointer: &str) -> String {

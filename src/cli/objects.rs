@@ -74,7 +74,10 @@ pub(super) fn resolve(manifest: &Manifest) -> Result<Objects, Unresolved> {
             control_plane: control_planes.find(|found| found.name_any() == *name),
             contents: manifest.contents(node_pool::references(&object.spec)),
         };
-        let resolved = node_pool::resolve(object, &inputs);
+        let resolved = match inputs.control_plane {
+            Some(_) => node_pool::resolve(object, &inputs),
+            None => Err(vec![no_control_plane(name)]),
+        };
         node_pools.extend(noted(&mut wrong, title(object), resolved));
     }
     let names = names_of_workers(&node_pools);
@@ -142,6 +145,15 @@ fn control_plane(
         }
     }
     Ok(control_plane)
+}
+
+/// The operator's advice is to create it. Here, it is more likely in another file.
+fn no_control_plane(name: &str) -> Problem {
+    let message = format!(
+        "there is no ControlPlane {} beside this NodePool; add its manifest with another -f",
+        show(name)
+    );
+    invalid("spec.controlPlaneRef.name", message)
 }
 
 /// `found` is the object if it exists. Then it belongs to a ControlPlane, or is itself invalid.

@@ -32,6 +32,9 @@ pub enum CidrError {
     /// The text is not in CIDR notation, has an invalid prefix length, or is an IPv4-mapped IPv6 range.
     #[error("{0:?} is not a range; write it as 10.96.0.0/12")]
     Malformed(String),
+    /// The text is a list with commas, as kubeadm takes it for dual stack.
+    #[error("{0:?} is not one range; use two entries, one per range")]
+    Several(String),
     /// The address is not the first of its range, as in `10.96.0.1/12`.
     #[error("{given} has host bits set; write {fixed}")]
     HostBits {
@@ -46,6 +49,9 @@ impl FromStr for Cidr {
     type Err = CidrError;
 
     fn from_str(text: &str) -> Result<Self, CidrError> {
+        if text.contains(',') {
+            return Err(CidrError::Several(text.to_owned()));
+        }
         let malformed = || CidrError::Malformed(text.to_owned());
         let net: IpNet = text.parse().map_err(|_| malformed())?;
         // Kubernetes treats an IPv4-mapped range as IPv4.

@@ -92,7 +92,8 @@ pub struct Additions<'a> {
 pub struct Contents {
     /// Desired state of the machine.
     pub machine: MachineSpec,
-    format: MachineConfigFormat,
+    /// Format of the user data. It is no part of the revision, because the machine gets the same files in each.
+    pub format: MachineConfigFormat,
     hostname: Option<String>,
     joins: bool,
     version: Option<KubeVersion>,

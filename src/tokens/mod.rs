@@ -18,4 +18,4 @@ pub mod stored;
 
 pub use format::{NODE_POOL_GROUP, Token};
 pub use refusal::Refusal;
-pub use stored::{Approval, SHARED, PoolTokens, TokenSlot};
+pub use stored::{Approval, PoolTokens, SHARED, TokenSlot};

@@ -95,6 +95,16 @@ fn nothing_differs_where_only_keys_would_be_new() {
 }
 
 #[test]
+fn another_format_of_the_user_data_is_a_difference() {
+    let ignition = "spec:\n  machineConfig: {format: Ignition}\n";
+    assert_eq!(
+        change("minimal.yaml", "spec:\n", ignition),
+        "ControlPlane minimal: the format of the user data changes from CloudConfig to Ignition\n\
+         No machine has to boot again.\n"
+    );
+}
+
+#[test]
 fn the_same_change_of_all_machines_is_shown_once() {
     let said = change("ha.yaml", ARGUMENT[0], ARGUMENT[1]);
     let start = "diff ControlPlane demo: cp-1, cp-2, cp-3\n\

@@ -106,6 +106,75 @@ fn a_running_cluster_may_have_no_kube_proxy() {
     assert!(!is_asked("{disabled: true}"));
 }
 
+/// The manifest and the notes for one machine, and a ClusterConfiguration with these further fields.
+fn imported(cluster: &str) -> (String, String) {
+    let head = "apiVersion: kubeadm.k8s.io/v1beta3\nkind";
+    let input = format!(
+        "{head}: InitConfiguration\nlocalAPIEndpoint: {{advertiseAddress: 10.0.0.11}}\n\
+         nodeRegistration: {{name: cp-1, kubeletExtraArgs: {{hostname-override: cp-1}}}}\n---\n\
+         {head}: ClusterConfiguration\nkubernetesVersion: v1.37.1\n{cluster}\n"
+    );
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(file.path(), input).expect("written");
+    let done = import(file.path(), &[]);
+    assert!(done.status.success(), "{}", text(done.stderr));
+    (text(done.stdout), text(done.stderr))
+}
+
+#[test]
+fn arguments_that_repeat_a_field_are_left_out() {
+    let network = "networking: {podSubnet: 10.244.0.0/16}";
+    let (manifest, notes) = imported(&format!(
+        "{network}\n\
+         apiServer: {{extraArgs: {{advertise-address: 10.0.0.11, secure-port: '6443', service-cluster-ip-range: 10.96.0.0/12}}}}\n\
+         controllerManager: {{extraArgs: {{cluster-cidr: 10.244.0.0/16, cluster-name: kubernetes}}}}\n\
+         etcd: {{local: {{extraArgs: {{data-dir: /var/lib/etcd}}}}}}"
+    ));
+    assert_eq!(manifest, imported(network).0);
+    assert_eq!(notes.matches("it repeats").count(), 7, "{notes}");
+    assert!(!notes.contains("Fill in"), "{notes}");
+    let (_, other) = imported("apiServer: {extraArgs: {secure-port: '8443'}}");
+    assert!(
+        other.contains("\"secure-port=8443\" must not be set"),
+        "{other}"
+    );
+}
+
+#[test]
+fn a_ca_folder_that_an_argument_needs_is_mounted() {
+    let args = "extraArgs: {oidc-issuer-url: 'https://a.b', oidc-client-id: k, oidc-ca-file: /etc/pki/ca-trust/a.crt}";
+    let (manifest, notes) = imported(&format!("apiServer: {{{args}}}"));
+    assert!(
+        manifest.contains("caDirectories:\n    - /etc/pki/ca-trust\n"),
+        "{manifest}"
+    );
+    assert!(
+        notes.contains("caDirectories") && !notes.contains("Fill in"),
+        "{notes}"
+    );
+    let volume = "{name: cas, hostPath: /srv/cas, mountPath: /etc/pki/ca-trust}";
+    let (mounted, _) = imported(&format!("apiServer: {{{args}, extraVolumes: [{volume}]}}"));
+    assert!(!mounted.contains("caDirectories"), "{mounted}");
+}
+
+#[test]
+fn files_that_machines_must_have_are_named() {
+    let (_, notes) = imported(
+        "etcd: {external: {endpoints: ['https://10.0.0.21:2379'], caFile: /e/ca, certFile: /e/crt, keyFile: /e/key}}\n\
+         scheduler: {extraVolumes: [{name: config, hostPath: /srv/config, mountPath: /config}]}",
+    );
+    for said in ["secretName", "machineConfig.files", "/srv/config"] {
+        assert!(notes.contains(said), "{said} in {notes}");
+    }
+}
+
+#[test]
+fn a_cluster_name_that_no_object_can_have_is_named() {
+    let (_, notes) = imported("clusterName: Prod_EU");
+    let expected = "metadata.name: clusterName \"Prod_EU\" cannot name an object; give --name";
+    assert!(notes.contains(expected), "{notes}");
+}
+
 /// docs/kubeadm.md shows what the program prints.
 #[test]
 fn the_documents_show_what_is_printed() {

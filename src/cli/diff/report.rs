@@ -44,6 +44,7 @@ pub(super) fn report(
             Some(before) => {
                 let [booting, running] = machines_differ(&title, before, object, &mut text);
                 objects_differ(&title, before, object, &mut text);
+                formats_differ(&title, before, object, &mut text);
                 if let Some(count) = leaving.get(&title) {
                     text += &format!(
                         "{title}: {count} of {machines} will leave; the operator chooses\n"
@@ -139,6 +140,17 @@ fn machines_differ(
         }
     }
     [booting, running]
+}
+
+/// All machines of an object have the same format. None has to boot for another one, because its files stay the same.
+fn formats_differ(title: &str, old: &Rendered, new: &Rendered, text: &mut String) {
+    let format_of = |of: &Rendered| of.machines.first().map(|(_, contents)| contents.format);
+    if let (Some(before), Some(after)) = (format_of(old), format_of(new))
+        && before != after
+    {
+        *text +=
+            &format!("{title}: the format of the user data changes from {before:?} to {after:?}\n");
+    }
 }
 
 /// Every part that differs.

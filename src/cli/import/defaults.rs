@@ -32,6 +32,12 @@ impl Defaults {
         self.0.get(field).is_some_and(|default| default == value)
     }
 
+    /// The value, or else the field's default.
+    pub(super) fn effective<T: ToString>(&self, field: &str, value: Option<T>) -> Option<String> {
+        let given = value.map(|value| value.to_string());
+        given.or_else(|| self.0.get(field).cloned())
+    }
+
     /// The value, unless it is the default.
     pub(super) fn beyond<T: ToString>(&self, field: &str, value: Option<T>) -> Option<T> {
         value.filter(|value| !self.has(field, &value.to_string()))

@@ -14,12 +14,14 @@ use super::kubeadm::{
     ApiEndpoint, ClusterConfiguration, Etcd, InitConfiguration, JoinConfiguration, Networking,
     NodeRegistration,
 };
+use super::name::{explain_missing_name, object_name};
+use super::{host_files, repeated};
 use crate::bounds::Bound;
 use crate::crd::{
     Certificates, ControlPlane, ControlPlaneSpec, CoreDns, Endpoint, EtcdSource, ExternalEtcd,
     FeatureGate, FreeForm, KeyAlgorithm, KubeProxy, Machine, Network, NodeKubelet,
 };
-use crate::domain::{Problem, dns_subdomain};
+use crate::domain::Problem;
 use crate::resolve::control_plane::{Inputs, resolve};
 
 /// kubeadm's default for `bindPort`.
@@ -55,12 +57,17 @@ pub fn translate(input: &[u8], name: Option<&str>) -> Result<Translation, Import
     if documents.is_empty() {
         return Err(ImportError::Nothing);
     }
-    let control_plane = control_plane(&documents, name, &mut notes)?;
-    let problems = resolve(&control_plane, &Inputs::default()).err();
+    let mut control_plane = control_plane(&documents, name, &mut notes)?;
+    let chosen_name = control_plane.metadata.name.as_deref().unwrap_or_default();
+    repeated::remove_arguments(&mut control_plane.spec, chosen_name, &mut notes);
+    host_files::account_for(&mut control_plane.spec, &mut notes);
+    let resolved = resolve(&control_plane, &Inputs::default());
+    let mut problems = resolved.err().unwrap_or_default();
+    explain_missing_name(&control_plane, &mut problems);
     Ok(Translation {
         control_plane,
         notes,
-        problems: problems.unwrap_or_default(),
+        problems,
     })
 }
 
@@ -158,25 +165,6 @@ fn component(
 /// A part of the spec, unless it is empty.
 fn said<T: Default + PartialEq>(part: T) -> Option<T> {
     (part != T::default()).then_some(part)
-}
-
-/// `given`, or else the cluster's name if an object can have it. Otherwise empty, which API servers reject.
-fn object_name(given: Option<&str>, cluster_name: &str, notes: &mut Vec<String>) -> String {
-    if let Some(given) = given {
-        return given.to_owned();
-    }
-    if cluster_name == "kubernetes" {
-        let note = "metadata.name: kubeadm calls a cluster \"kubernetes\" that has no clusterName; with more than one \
-                    in a namespace, give each a name of its own with --name";
-        notes.push(note.to_owned());
-    }
-    // Labels contain the name.
-    let is_usable = cluster_name.len() <= 63 && dns_subdomain(cluster_name).is_ok();
-    if is_usable {
-        cluster_name.to_owned()
-    } else {
-        String::new()
-    }
 }
 
 /// Adds the `v`, which kubeadm does not require.

@@ -62,10 +62,12 @@ pub fn service_cidr_size() -> Rule {
 }
 
 /// The default of `serviceCIDRs` is written out, because CEL's cost estimate cannot see the size of
-/// a value behind `orValue` or a conditional.
+/// a value behind `orValue` or a conditional. An IPv6 range of pods may contain that of services, as in `resolve`.
 pub fn ranges_apart() -> Rule {
     let apart = |range: &str| {
-        format!("!cidr(p).containsCIDR(cidr({range})) && !cidr({range}).containsCIDR(cidr(p))")
+        format!(
+            "(p.contains(':') || !cidr(p).containsCIDR(cidr({range}))) && !cidr({range}).containsCIDR(cidr(p))"
+        )
     };
     rule(
         format!(

@@ -21,7 +21,7 @@ pub(super) const HANDLERS: [&str; 4] = ["exec", "grpc", "httpGet", "tcpSocket"];
 /// # Errors
 /// What is wrong, and the fix.
 pub(super) fn check(rendered: &PodSpec, spec: &PodSpec) -> Result<(), String> {
-    component(rendered, spec)?;
+    let own = component(rendered, spec)?;
     if rendered.host_network == Some(true) && spec.host_network != Some(true) {
         let fault = "hostNetwork has to stay true: others expect it at the machine's address";
         return Err(format!("{fault}; leave it as it is"));
@@ -36,7 +36,7 @@ pub(super) fn check(rendered: &PodSpec, spec: &PodSpec) -> Result<(), String> {
     let containers = containers.chain(spec.init_containers.iter().flatten());
     distinct("container name", containers.clone().map(|one| &*one.name))?;
     for container in containers {
-        check_container(container, &names)?;
+        check_container(container, &own.name, &names)?;
     }
     Ok(())
 }
@@ -58,10 +58,22 @@ pub(super) fn component<'a>(
     })
 }
 
-fn check_container(container: &Container, volumes: &BTreeSet<&str>) -> Result<(), String> {
+/// `own` is the name of the component's container.
+fn check_container(
+    container: &Container,
+    own: &str,
+    volumes: &BTreeSet<&str>,
+) -> Result<(), String> {
     let what = format!("container {}", show(&container.name));
     if container.image.as_deref().unwrap_or_default().is_empty() {
-        return Err(format!("{what} has no image; add it"));
+        // A patch with a wrong name adds a container.
+        return Err(if container.name == own {
+            format!("{what} has no image; add it")
+        } else {
+            format!(
+                "{what} has no image; add it, or use the name {own} to change the existing container"
+            )
+        });
     }
     let mounts = container.volume_mounts.iter().flatten();
     let paths = mounts.clone().map(|mount| &*mount.mount_path);

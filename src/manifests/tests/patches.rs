@@ -138,6 +138,11 @@ const WRONG: &[(PatchTarget, &str, &str)] = &[
     (PatchTarget::KubeApiserver, "spec: null", "spec is gone"),
     (
         PatchTarget::KubeApiserver,
+        "spec: {containers: [{name: apiserver}]}",
+        "has no image; add it, or use the name kube-apiserver",
+    ),
+    (
+        PatchTarget::KubeApiserver,
         "spec: {containers: [{name: kube-apiserver, $patch: delete}, {name: a, image: b}]}",
         "container kube-apiserver, the component itself, is gone",
     ),

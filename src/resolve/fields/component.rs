@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::EnvVar;
 
-use super::known_flags::known_gates;
+use super::known_flags::{is_flag_name, known_gates};
 use super::{Checker, absolute_path, allowed_args};
 use crate::bounds::Bound;
 use crate::crd::{self, Arg, HostPathMount};
@@ -50,8 +50,8 @@ pub fn args(
 ) -> Vec<Arg> {
     let mut args = given.cloned().unwrap_or_default();
     for (index, arg) in args.iter_mut().enumerate() {
-        let name_ok = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'_' | b'.');
-        if arg.name.is_empty() || arg.name.starts_with('-') || !arg.name.bytes().all(name_ok) {
+        let name = owner.flag_name(&arg.name);
+        if !is_flag_name(&name) {
             let message = format!(
                 "{} is not a flag name; write it without leading dashes and without '=', for \
                  example audit-log-path",
@@ -66,7 +66,7 @@ pub fn args(
             );
             checker.invalid(format!("{path}[{index}].value"), message);
         }
-        arg.name = owner.flag_name(&arg.name);
+        arg.name = name;
     }
     args
 }

@@ -7,8 +7,18 @@ use crate::crd::{Arg, FeatureGate};
 use crate::domain::Kubelet;
 use crate::manifests::{ArgOwner, flag_faults, gate_faults, in_every_release, kubeadm_gate_fault};
 
+/// Whether a program could have a flag of this name.
+pub(super) fn is_flag_name(name: &str) -> bool {
+    let is_allowed = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'_' | b'.');
+    !name.is_empty() && !name.starts_with('-') && name.bytes().all(is_allowed)
+}
+
 /// Checks that at least one release that may run the program knows the argument and can parse its value.
 pub fn known_flag(checker: &mut Checker, path: &str, owner: ArgOwner, arg: &Arg) {
+    // `args` has reported such a name, with a better fix than to remove it.
+    if !is_flag_name(&arg.name) {
+        return;
+    }
     let faults = in_every_release(checker.minors(owner), |minor| {
         flag_faults(owner, minor, arg)
     });

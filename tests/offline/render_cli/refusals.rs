@@ -176,3 +176,39 @@ fn mistakes_are_named_with_their_field() {
         "{missing}"
     );
 }
+
+#[test]
+fn habits_from_kubeadm_get_one_message_with_the_fix() {
+    let folder = tempfile::tempdir().expect("folder");
+    let output = folder.path().join("out");
+    let error_of = |from: &str, to: &str| {
+        let manifest = changed(folder.path(), &example("minimal.yaml"), |text| {
+            text.replacen(from, to, 1)
+        });
+        refused(&manifest, &output, None)
+    };
+    let (list, quotes) = ("a list of name and value", "; put it in quotes");
+    for (field, fix) in [
+        ("apiServer: {extraArgs: {a: b}}", list),
+        ("apiServer: {extraArgs: [{name: v, value: 30}]}", quotes),
+        ("apiServer: {extraArgs: [{name: v, value: true}]}", quotes),
+        (
+            "apiServer: {extraArgs: [{name: --v, value: '3'}]}",
+            "without leading dashes",
+        ),
+        ("endpoint: api.example.net:6443", "write host and port"),
+        ("patches: [{target: etcd, patch: {a: b}}]", "`patch: |`"),
+        (
+            "network: {podCIDRs: ['10.244.0.0/16,fd00::/56']}",
+            "use two entries",
+        ),
+    ] {
+        let error = error_of("spec:", &format!("spec:\n  {field}"));
+        assert!(error.contains(fix), "{field}: {error}");
+        assert_eq!(error.matches(" spec.").count(), 1, "{field}: {error}");
+    }
+    let version = error_of("version: v", "version: 1.37 # ");
+    assert!(version.contains(quotes), "{version}");
+    let kubeadm = error_of("seedbed.dev/v1alpha1", "kubeadm.k8s.io/v1beta4");
+    assert!(kubeadm.contains("`seedbed import -f FILE`"), "{kubeadm}");
+}

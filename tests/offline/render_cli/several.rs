@@ -97,7 +97,7 @@ fn workers_get_everything_but_a_token() {
     assert_eq!(tree(&output), before, "a second run writes the same");
     let error = refused(&example("workers.yaml"), &folder.path().join("alone"), None);
     assert!(
-        error.contains("there is no ControlPlane \"demo\""),
+        error.contains("there is no ControlPlane \"demo\"") && error.contains("another -f"),
         "{error}"
     );
 }

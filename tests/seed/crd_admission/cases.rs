@@ -139,6 +139,7 @@ pub const CASES: &[Case] = &[
     case("cp", "create", "one machine without endpoint", r#"{"spec.replicas": 1, "spec.machines": [{"name": "a", "address": "10.0.0.1"}], "spec.endpoint": null}"#, ""),
     case("cp", "create", "IPv6", r#"{"spec.machines": [{"name": "a", "address": "2001:db8::11"}, {"name": "b", "address": "2001:db8::12"}, {"name": "c", "address": "2001:db8::13"}], "spec.endpoint.host": "2001:db8::10", "spec.network": {"podCIDRs": ["fd00:1::/56"], "serviceCIDRs": ["fd00:2::/112"]}}"#, ""),
     case("cp", "create", "dual stack", r#"{"spec.network": {"podCIDRs": ["10.244.0.0/16", "fd00:1::/56"], "serviceCIDRs": ["10.96.0.0/16", "fd00:2::/112"]}}"#, ""),
+    case("cp", "create", "the ranges of kubeadm's guide to dual stack", r#"{"spec.network": {"podCIDRs": ["10.244.0.0/16", "2001:db8:42::/56"], "serviceCIDRs": ["10.96.0.0/16", "2001:db8:42:1::/112"]}}"#, ""),
     case("cp", "create", "pods of both families, services of one", r#"{"spec.network": {"podCIDRs": ["10.244.0.0/16", "fd00:1::/56"]}}"#, ""),
     case("cp", "create", "dual stack, IPv6 first", r#"{"spec.machines": [{"name": "a", "address": "2001:db8::11"}, {"name": "b", "address": "2001:db8::12"}, {"name": "c", "address": "2001:db8::13"}], "spec.network": {"podCIDRs": ["10.244.0.0/16", "fd00:1::/56"], "serviceCIDRs": ["fd00:2::/112", "10.96.0.0/16"]}}"#, ""),
     case("cp", "create", "an endpoint address", r#"{"spec.endpoint.host": "198.18.0.10"}"#, ""),

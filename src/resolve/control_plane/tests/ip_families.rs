@@ -62,6 +62,17 @@ fn an_endpoint_may_be_an_ipv6_address() {
     assert_eq!(endpoint.as_deref(), Some("[2001:db8::10]:6443"));
 }
 
+/// As in kubeadm's guide to dual stack.
+#[test]
+fn ipv6_services_may_lie_inside_a_larger_range_of_pods() {
+    let around = |pods: &str| on(IPV6, json!([pods]), json!(["fd00:1::/112"]));
+    resolved(&around("fd00:1::/56"));
+    for pods in ["fd00:1::/112", "fd00:1::/120"] {
+        let message = &problems(&around(pods))[0].message;
+        assert!(message.contains("overlaps serviceCIDRs"), "{message}");
+    }
+}
+
 #[test]
 fn ranges_that_do_not_fit_are_named() {
     let (pods, services) = (json!(["fd00:1::/56"]), json!(["fd00:2::/112"]));
@@ -83,7 +94,7 @@ fn ranges_that_do_not_fit_are_named() {
             "give all machines IPv4 addresses, or all IPv6 ones",
         ),
         (
-            on(IPV6, pods.clone(), json!(["fd00:2::/112", "10.96.0.0/16"])),
+            on(IPV6, pods, json!(["fd00:2::/112", "10.96.0.0/16"])),
             "spec.network.podCIDRs",
             "has no IPv4 range, and serviceCIDRs has one",
         ),
@@ -111,11 +122,6 @@ fn ranges_that_do_not_fit_are_named() {
             on(IPV6, json!(["fd00:1::/47"]), services.clone()),
             "spec.network.podCIDRs[0]",
             "use a prefix of /48 to /64, or set node-cidr-mask-size-ipv6",
-        ),
-        (
-            on(IPV6, pods, json!(["fd00:1::/112"])),
-            "spec.network.podCIDRs[0]",
-            "overlaps serviceCIDRs (fd00:1::/112)",
         ),
         (
             on(IPV6, json!([]), json!(["2001:db8::/112"])),
