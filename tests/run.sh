@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Runs all checks and tests, the cheapest first. Stops after the first group that fails.
+# Runs all checks and tests, the cheapest first. Stops after the first group that fails. Clippy, rustdoc, cargo-deny
+# and the search run in the background, and report at the end.
 # Usage: tests/run.sh [GROUP...]   (default: all groups and the static checks)
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -104,7 +105,8 @@ compile_go() {
     done
 }
 
-doc() {
+lints() {
+    cargo clippy --locked --quiet --workspace --all-targets -- -D warnings
     # Fails on broken links in doc comments, including those of private items.
     RUSTDOCFLAGS="-D warnings" cargo doc --locked --quiet --workspace --lib --no-deps --document-private-items
 }
@@ -206,13 +208,13 @@ if [ $# = 0 ]; then
     check format cargo fmt --check
     aside go compile_go
     aside dependencies deny
-    check clippy cargo clippy --locked --quiet --workspace --all-targets -- -D warnings
-    check documentation doc
 fi
 if [ ${#targets[@]} != 0 ]; then
     arguments=("${targets[@]/#/--test=}")
     check "compiling the tests" compile "${arguments[@]/%--test=lib/--lib}"
 fi
+# They take minutes, and the tests on real machines leave a CPU idle. Not earlier: Cargo compiles one thing at a time.
+[ $# != 0 ] || aside lints lints
 for group in "${chosen[@]}"; do
     # Split into words on purpose.
     # shellcheck disable=SC2086
@@ -221,7 +223,7 @@ for group in "${chosen[@]}"; do
         *) run_group $group </dev/null ;;
     esac
 done
-for name in dependencies search; do
+for name in lints dependencies search; do
     if [ -n "${asides[$name]:-}" ]; then
         say "$name (ran in the background)"
         status=0

@@ -68,12 +68,12 @@ fn write_file(text: &mut String, file: &NodeFile) {
 /// followed by at most one line feed.
 fn inline(content: &[u8]) -> Option<&str> {
     let text = std::str::from_utf8(content).ok()?;
-    let plain = |byte: u8| matches!(byte, b'\n' | b'\t' | b' '..=b'~');
+    let plain = |byte: u8| (byte == b'\n') | (byte == b'\t') | (b' '..=b'~').contains(&byte);
     let visible = |byte: Option<&u8>| byte.is_some_and(u8::is_ascii_graphic);
     let body = content.strip_suffix(b"\n").unwrap_or(content);
-    // Counting them all is faster than stopping at the first.
-    let others = content.iter().filter(|byte| !plain(**byte)).count();
-    (others == 0 && visible(body.first()) && visible(body.last())).then_some(text)
+    // Without a branch, the compiler checks many bytes at once.
+    let has_others = content.iter().fold(false, |has, byte| has | !plain(*byte));
+    (!has_others && visible(body.first()) && visible(body.last())).then_some(text)
 }
 
 fn block(text: &mut String, content: &str) {
@@ -83,7 +83,11 @@ fn block(text: &mut String, content: &str) {
     } else {
         "  content: |-\n"
     });
-    for line in body.unwrap_or(content).split('\n') {
+    let (body, mut start) = (body.unwrap_or(content), 0);
+    // `str::split` takes several times as long for a machine's thousand lines.
+    for end in memchr::memchr_iter(b'\n', body.as_bytes()).chain([body.len()]) {
+        let line = &body[start..end];
+        start = end + 1;
         if !line.is_empty() {
             // The least that YAML allows below this key, because every line pays for it.
             text.push_str("   ");

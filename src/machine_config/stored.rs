@@ -23,9 +23,9 @@ const COMPRESSED_HEADER: &str = "MIME-Version: 1.0\n\
 /// cloud-init's parser takes either.
 const LINE: usize = 996;
 
-/// The compression level to try before the best one, which saves another 3 %, but takes longer than everything else in
-/// rendering. Level 1 is hardly faster, and its result is over [`SMALL_BYTES`] for most machines.
-const QUICK_LEVEL: i32 = 4;
+/// The compression levels to try before the best one, which saves another 4 %, but takes ten times as long as everything else
+/// in rendering. Level 1 takes half the time of level 4, and is enough for a machine without an agent and own files.
+const QUICK_LEVELS: [i32; 2] = [1, 4];
 
 /// The text to store, or its size in bytes if that is over the budget.
 pub(super) type Stored = Result<String, usize>;
@@ -47,10 +47,11 @@ pub(super) fn stored(
     if document.len() <= plain_limit && !only_compressed {
         return Ok(document);
     }
-    let quick = CompressionLvl::new(QUICK_LEVEL).unwrap_or_default();
-    let quickly = compressed(&document, quick);
-    if quickly.len() <= budget_bytes.min(SMALL_BYTES) {
-        return Ok(quickly);
+    for level in QUICK_LEVELS {
+        let quickly = compressed(&document, CompressionLvl::new(level).unwrap_or_default());
+        if quickly.len() <= budget_bytes.min(SMALL_BYTES) {
+            return Ok(quickly);
+        }
     }
     let tightly = compressed(&document, CompressionLvl::best());
     if tightly.len() <= budget_bytes {

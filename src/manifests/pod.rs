@@ -222,14 +222,19 @@ pub(super) fn to_manifest(
 /// Removes the quotes around IPv4 addresses, because Go writes none and `kubeadm upgrade diff` would show every address.
 /// [`to_yaml`] adds them for YAML 1.1 parsers that read addresses as numbers.
 fn with_bare_addresses(text: &str) -> String {
-    let mut bare = String::with_capacity(text.len());
-    for line in text.lines() {
+    let (mut bare, mut rest) = (String::with_capacity(text.len()), text);
+    // Few lines end in a quote.
+    while let Some(quote) = memchr::memmem::find(rest.as_bytes(), b"\"\n") {
+        let start = rest[..quote].rfind('\n').map_or(0, |end| end + 1);
+        let line = &rest[start..=quote];
+        bare.push_str(&rest[..start]);
         match quoted_address(line) {
             Some((key, address)) => bare.extend([key, ": ", address, "\n"]),
             None => bare.extend([line, "\n"]),
         }
+        rest = &rest[quote + 2..];
     }
-    bare
+    bare + rest
 }
 
 /// Key and address of a line whose value is a quoted IPv4 address.

@@ -25,7 +25,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-/// Processor time that a scenario should take at most. Longer ones are reported, but do not fail.
+/// Processor time that a scenario should take at most in an optimized build (`tests/bench.sh`). Longer ones are reported, but do not fail.
 const BUDGET: Duration = Duration::from_millis(50);
 
 fn folder() -> PathBuf {
