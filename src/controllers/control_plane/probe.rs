@@ -197,8 +197,8 @@ async fn bring_in_place(
             Ok(objects) => objects,
             Err(error) => return live.problems.push(error.to_string()),
         };
-        objects_in_place = bring_objects(object, &objects, client, context, live).await;
         let hash = fingerprint(&objects);
+        objects_in_place = bring_objects(object, &objects, &hash, client, context, live).await;
         let rendered = Arc::new(RenderedObjects { inputs, hash });
         found.rendered.put(rendered, now);
     }
@@ -231,20 +231,22 @@ async fn bring_in_place(
     live.objects_in_place = marked && objects_in_place;
 }
 
-/// Applies kubeadm's objects, unless they were in place a short time ago. Returns whether they are.
+/// Applies kubeadm's objects, unless they were in place a short time ago. Returns whether they are. `hash` is their
+/// [`fingerprint`].
 async fn bring_objects(
     object: &ControlPlaneObject,
     objects: &[workload::Desired],
+    hash: &str,
     client: &Client,
     context: &Context<'_>,
     live: &mut Live,
 ) -> bool {
-    let (hash, now) = (fingerprint(objects), context.clock.monotonic());
-    if were_in_place(&hash, OBJECTS_PERIOD, context) {
+    let now = context.clock.monotonic();
+    if were_in_place(hash, OBJECTS_PERIOD, context) {
         return true;
     }
     let applied = workload::apply(client, objects).await;
-    let were_ever = were_in_place(&hash, Duration::MAX, context);
+    let were_ever = were_in_place(hash, Duration::MAX, context);
     if were_ever && !applied.objects.is_empty() {
         let event = restored_objects(&applied.objects);
         context.events.publish(object, &event).await;
@@ -252,7 +254,7 @@ async fn bring_objects(
     // Do not repeat every request at once to an API server that was too busy to answer one.
     let are_in_place = (were_ever && applied.is_cut_short()) || settled(applied, live);
     if are_in_place {
-        context.memory.objects.put(Arc::new(hash), now);
+        context.memory.objects.put(Arc::new(hash.to_owned()), now);
     }
     are_in_place
 }

@@ -68,6 +68,11 @@ async fn a_request_that_cannot_be_answered_holds_up_no_other() {
     );
 }
 
+/// What is stored of an open pool after a reconcile that changes no token.
+fn without_change(stored: &PoolTokens, workload: &WorkloadView, now: Timestamp) -> PoolTokens {
+    with_change(stored, TokenChange::default(), issue, "open", workload, now).unwrap()
+}
+
 /// The record would stay until that time has come, and then take a place and a name in the pool once more.
 #[test]
 fn a_node_that_was_admitted_while_the_clock_was_ahead_is_forgotten() {
@@ -83,15 +88,7 @@ fn a_node_that_was_admitted_while_the_clock_was_ahead_is_forgotten() {
     }
     let stored = PoolTokens([(SHARED.to_owned(), slot)].into());
     let workload = WorkloadView::default();
-    let next = with_change(
-        &stored,
-        TokenChange::default(),
-        issue,
-        "open",
-        &workload,
-        now,
-    )
-    .unwrap();
+    let next = without_change(&stored, &workload, now);
     assert!(next.0[SHARED].admitted.keys().eq(["n-1"]));
 }
 
@@ -113,14 +110,6 @@ fn a_node_that_hides_before_it_has_its_label_is_not_forgotten() {
         ..WorkloadView::default()
     };
     let now = Timestamp::UNIX_EPOCH + SignedDuration::from_hours(25);
-    let next = with_change(
-        &stored,
-        TokenChange::default(),
-        issue,
-        "open",
-        &workload,
-        now,
-    )
-    .unwrap();
+    let next = without_change(&stored, &workload, now);
     assert!(next.0[SHARED].admitted.keys().eq(["hidden"]));
 }

@@ -30,18 +30,19 @@ async fn a_busy_api_server_is_not_asked_for_all_objects_again_at_once() {
     let context = Context::new(&shared, &memory);
     let object: ControlPlaneObject = minimal::control_plane(json!({}));
     let objects = workload::addons(&fixture::control_plane(1)).unwrap();
+    let hash = fingerprint(&objects);
     let mut live = Live::default();
-    let is_done = bring_objects(&object, &objects, &client, &context, &mut live).await;
+    let is_done = bring_objects(&object, &objects, &hash, &client, &context, &mut live).await;
     assert!(!is_done, "nobody has ever seen them");
     assert_eq!(live.problems.len(), 1);
 
-    let known = Arc::new(fingerprint(&objects));
+    let known = Arc::new(hash.clone());
     memory.objects.put(known, clock.monotonic());
     clock.advance(OBJECTS_PERIOD);
     let mut live = Live::default();
     let mut requests = Vec::new();
     for _ in 0..2 {
-        assert!(bring_objects(&object, &objects, &client, &context, &mut live).await);
+        assert!(bring_objects(&object, &objects, &hash, &client, &context, &mut live).await);
         requests.push(asked.load(Ordering::Relaxed));
     }
     assert_eq!(requests[0], requests[1]);
