@@ -60,21 +60,22 @@ impl AgentTrust {
         Ok(trust)
     }
 
-    /// Compares what an agent reports of its machine with what the machine should have.
+    /// Compares what an agent reports of its machine with what the machine should have. `has_answered`: it did last time.
     ///
     /// # Errors
     /// Why that is unknown, for people.
     pub async fn account(
         &self,
         agent: &AgentServer,
+        has_answered: bool,
         machine: &NodeName,
         wanted: &Wanted,
         namespace: &str,
         context: &Context,
     ) -> Result<Account, String> {
         let request = http::Request::get("/v1/report").body(Vec::new());
-        let answer = self.call(agent, request, namespace, context).await?;
-        let report = MachineReport::from_json(&answer)?;
+        let answer = self.call(agent, has_answered, request, namespace, context);
+        let report = MachineReport::from_json(&answer.await?)?;
         Ok(Account {
             has_other_time: has_other_time(&report, context.clock.now()),
             ..wanted.compare(machine, &report)?
@@ -97,7 +98,7 @@ impl AgentTrust {
     {
         let request = http::Request::post("/v1/changes").body(change.to_json());
         let namespace = object.meta().namespace.as_deref().unwrap_or_default();
-        self.call(agent, request, namespace, context).await?;
+        self.call(agent, false, request, namespace, context).await?;
         let replaced = EventReason::FilesReplaced.event(replaced(change));
         let overwritten = overwritten(change).map(|note| EventReason::EditsOverwritten.event(note));
         for event in [Some(replaced), overwritten].into_iter().flatten() {
@@ -113,24 +114,33 @@ impl AgentTrust {
     async fn call(
         &self,
         agent: &AgentServer,
+        has_answered: bool,
         request: http::Result<http::Request<Vec<u8>>>,
         namespace: &str,
         context: &Context,
     ) -> Result<String, String> {
         let at = &agent.address;
-        // Gives the same message each time, however the network fails.
-        if !workload::listens(at).await {
-            return Err(format!(
-                "nothing listens at {at}: its agent is restarting, or the machine has not booted from a Secret with one"
-            ));
+        if !has_answered {
+            check_listens(at).await?;
         }
         let fence = context.leadership.fence();
         let (name, ca) = (agent.name.as_deref(), &self.ca_pem);
         let client = workload::connect_to(at, name, ca, &self.identity, fence, namespace);
         let client = client.map_err(|error| error.to_string())?;
         let request = request.map_err(|error| error.to_string())?;
-        answer(&client, request, at).await
+        let answered = answer(&client, request, at).await;
+        if has_answered && answered.is_err() {
+            check_listens(at).await?;
+        }
+        answered
     }
+}
+
+/// Gives the same message each time, however the network fails. Takes a connection of its own.
+async fn check_listens(at: &HostPort) -> Result<(), String> {
+    let why = "its agent is restarting, or the machine has not booted from a Secret with one";
+    let listens = workload::listens(at).await.then_some(());
+    listens.ok_or_else(|| format!("nothing listens at {at}: {why}"))
 }
 
 /// Sends a request to the agent `at` this address, and returns its answer.
@@ -228,11 +238,14 @@ impl Agents<'_> {
         if let Some(known) = kept.get(now, period) {
             return (*known).clone();
         }
+        let before = kept.get(now, Duration::MAX).unwrap_or_default();
+        let (trust, namespace, context) = (self.trust, self.namespace, self.context);
         let asked = self.machines.iter().filter_map(|machine| {
             let (name, wanted) = wanted.get_key_value(&machine.name)?;
+            let answered = !restarts && before.get(name).is_some_and(Result::is_ok);
             Some(async move {
-                let (server, trust) = (self.server(machine), self.trust);
-                let account = trust.account(&server, name, wanted, self.namespace, self.context);
+                let server = self.server(machine);
+                let account = trust.account(&server, answered, name, wanted, namespace, context);
                 (name.clone(), account.await)
             })
         });

@@ -89,6 +89,13 @@ impl<T> Expiring<T> {
         (now.saturating_sub(*since) < period).then(|| Arc::clone(value))
     }
 
+    /// How old the value is; zero without one.
+    pub fn age(&self, now: Duration) -> Duration {
+        let kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let since = kept.as_ref().map_or(now, |(_, since)| *since);
+        now.saturating_sub(since)
+    }
+
     /// Keeps a value that is current at `now`.
     pub fn put(&self, value: Arc<T>, now: Duration) {
         let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);

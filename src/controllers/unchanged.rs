@@ -44,9 +44,13 @@ impl<T> Unchanged<T> {
         seen: &SecretIndex,
         context: &Context,
     ) -> Result<bool, Error> {
+        // A list is expensive for the seed, and could not change the result.
+        if hash_of_objects(object, etcd, contents) != self.versions.objects {
+            return Ok(false);
+        }
         let (namespace, name) = (object.namespace().unwrap_or_default(), object.name_any());
         let uid = object.uid().unwrap_or_default();
-        let is_same = |secrets| all(object, etcd, &secrets, contents) == self.versions.all;
+        let is_same = |secrets| hash_of_secrets(&secrets) == self.versions.secrets;
         if let Some(versions) = seen.versions(&namespace, &uid)
             && is_same(self.with_others(versions, object, context).await?)
         {
@@ -82,8 +86,10 @@ impl<T> Unchanged<T> {
 /// Changes with every input of planning and rendering, except the clock and this program.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Fingerprint {
-    /// SHA-256 of all versions, which saves memory with a thousand objects.
-    all: [u8; 32],
+    /// SHA-256 of the versions of all Secrets, which saves memory with a thousand objects.
+    secrets: [u8; 32],
+    /// The same of all other inputs.
+    objects: [u8; 32],
     /// Names of the Secrets that the object does not control: users have provided these.
     others: Vec<String>,
 }
@@ -103,21 +109,25 @@ impl Fingerprint {
         let secrets = secrets.iter();
         let secrets = secrets.map(|(name, secret)| (name.clone(), version(secret)));
         Self {
-            all: all(object, etcd, &secrets.collect(), contents),
+            secrets: hash_of_secrets(&secrets.collect()),
+            objects: hash_of_objects(object, etcd, contents),
             others,
         }
     }
 }
 
-fn all(
+fn hash_of_secrets(secrets: &BTreeMap<String, Version>) -> [u8; 32] {
+    Sha256::digest(format!("{secrets:?}")).into()
+}
+
+fn hash_of_objects(
     object: &impl ResourceExt,
     etcd: Option<&EtcdCluster>,
-    secrets: &BTreeMap<String, Version>,
     contents: &ReferencedData,
 ) -> [u8; 32] {
     let (generation, annotations) = (object.meta().generation, object.annotations());
     let (etcd, contents) = (etcd.map(version), digest(contents));
-    let all = format!("{:?}", (generation, annotations, etcd, secrets, contents));
+    let all = format!("{:?}", (generation, annotations, etcd, contents));
     Sha256::digest(all).into()
 }
 
@@ -127,9 +137,11 @@ mod tests {
     use zeroize::Zeroizing;
 
     use super::*;
+    use crate::controllers::context::tests::alone;
     use crate::crd::ControlPlane;
     use crate::minimal;
     use crate::resolve::fields::{Content, ContentKind, ContentRef};
+    use crate::runtime::clock::Clock;
 
     fn versions(world: &Value) -> Fingerprint {
         let object: ControlPlane = minimal::control_plane(json!({"metadata": {
@@ -157,6 +169,20 @@ mod tests {
             &secrets.iter().map(secret).collect(),
             &ReferencedData::from([(reference, content)]),
         )
+    }
+
+    /// For each list, the seed scans all Secrets of the namespace. This one does not answer.
+    #[tokio::test]
+    async fn no_secret_is_listed_if_something_else_has_changed() {
+        let world =
+            json!({"generation": 1, "annotations": {}, "etcd": "5", "content": "", "secrets": {}});
+        let known = Unchanged::new((), versions(&world));
+        let object: ControlPlane = minimal::control_plane(json!({"metadata": {"generation": 2}}));
+        let context = alone(&Clock::manual(jiff::Timestamp::UNIX_EPOCH));
+        let seen = &context.secret_indexes.control_planes;
+        let contents = ReferencedData::default();
+        let holds = known.holds(&object, None, &contents, seen, &context).await;
+        assert!(!holds.unwrap());
     }
 
     #[test]

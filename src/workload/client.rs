@@ -170,19 +170,24 @@ pub async fn served_version(client: &Client) -> Option<KubeVersion> {
 }
 
 /// Asks the API server at `server` whether it is ready. Returns the client, too, which is as [`connect`] makes it. `None`:
-/// nothing listens, so the machine has probably not booted.
+/// nothing listens, so the machine has probably not booted. If it `was_ready`, that is only checked once it has not answered.
 pub async fn ask(
     server: &HostPort,
+    was_ready: bool,
     ca_certificate_pem: &str,
     identity: &KeyPair,
     may_write: Fence,
     namespace: &str,
 ) -> Result<Option<(Readiness, Client)>, ClientError> {
-    if !listens(server).await {
+    if !was_ready && !listens(server).await {
         return Ok(None);
     }
     let client = connect(server, ca_certificate_pem, identity, may_write, namespace)?;
-    Ok(Some((readyz(&client).await, client)))
+    let readiness = readyz(&client).await;
+    if was_ready && matches!(readiness, Readiness::Unreachable(_)) && !listens(server).await {
+        return Ok(None);
+    }
+    Ok(Some((readiness, client)))
 }
 
 /// Whether anything listens at `server`.

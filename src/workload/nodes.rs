@@ -1,6 +1,7 @@
 //! Reads and marks the Nodes of the workload cluster.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
 use k8s_openapi::api::core::v1::{Node, Pod};
@@ -22,15 +23,29 @@ use crate::domain::NodeName;
 use crate::kube_ext::call::{CallError, send, within};
 use crate::kube_ext::read::get_opt;
 
+/// How long Nodes are read one after another, on the connection that is open. Each concurrent request needs another handshake.
+const IN_TURN: Duration = Duration::from_secs(1);
+
 /// The named nodes that are registered, in the order of their names. One request per node: a workload cluster
 /// may have thousands of other nodes.
 pub async fn nodes(client: &Client, names: &[NodeName]) -> Result<Vec<NodeView>, CallError> {
+    if let Ok(found) = tokio::time::timeout(IN_TURN, read_nodes(client, names, 1)).await {
+        return found;
+    }
+    read_nodes(client, names, CALLS_AT_ONCE).await
+}
+
+async fn read_nodes(
+    client: &Client,
+    names: &[NodeName],
+    at_once: usize,
+) -> Result<Vec<NodeView>, CallError> {
     let api: Api<Node> = Api::all(client.clone());
     let calls: Vec<_> = names
         .iter()
         .map(|name| within(CALL_DEADLINE, get_opt(&api, name.as_str())))
         .collect();
-    let mut found = stream::iter(calls).buffer_unordered(CALLS_AT_ONCE);
+    let mut found = stream::iter(calls).buffer_unordered(at_once);
     let mut views = Vec::with_capacity(names.len());
     let mut weighed = Weighed::up_to(Bound::KeptBytes);
     while let Some(node) = found.next().await {

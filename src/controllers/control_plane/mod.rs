@@ -89,6 +89,7 @@ pub async fn reconcile(
     drop(inputs);
     resolved.control_plane.files = Vec::new();
     context.release_reservation();
+    let mut longest = Duration::MAX;
     let progress = match settled {
         Ok((unchanged, to_release)) => {
             let found = &unchanged.found;
@@ -105,6 +106,7 @@ pub async fn reconcile(
             act::release(&object, &live.gone, context).await?;
             let rollout = Box::pin(roll_out(&published, &live, permit)).await?;
             Box::pin(bring::reload(&published, &live, permit)).await?;
+            longest = requeue::longest(found.accounts.age(context.clock.monotonic()));
             let held = found.held.clone();
             let probed = Probed {
                 live,
@@ -116,7 +118,8 @@ pub async fn reconcile(
         Err(Stop::At(blocked)) => Progress::Blocked(&observed, &resolved, blocked),
         Err(Stop::Failed(error)) => return Err(error),
     };
-    update_status(&object, &progress, context).await
+    let pause = update_status(&object, &progress, context).await?;
+    Ok(pause.min(longest))
 }
 
 async fn update_status(

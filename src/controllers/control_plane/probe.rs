@@ -14,7 +14,7 @@ use super::live::{Live, ready};
 use super::memory::{Context, InOrder, RenderedObjects, Trust};
 use super::published::Published;
 use super::{drain, leaders, leftovers};
-use crate::conditions::EventReason;
+use crate::conditions::{EventReason, READY, is_true};
 use crate::controllers::error::{Error, Stop};
 use crate::controllers::kubelet_signer;
 use crate::crd::ControlPlane as ControlPlaneObject;
@@ -26,8 +26,9 @@ use crate::objects::names;
 use crate::workload;
 use crate::workload::{Applied, Drained, NodeMarks, NodeView, Origin, Readiness, Resume};
 
-/// How long to wait before checking objects in the workload cluster again once they were in place.
-const OBJECTS_PERIOD: Duration = Duration::from_secs(300);
+/// How long to wait before checking objects in the workload cluster again once they were in place. With the pause until the
+/// next reconcile, that makes five minutes.
+const OBJECTS_PERIOD: Duration = Duration::from_secs(270);
 /// How long to keep the continue tokens of lists: API servers expire them after some minutes.
 const LIST_PERIOD: Duration = Duration::from_secs(300);
 
@@ -60,14 +61,14 @@ pub async fn probe(
     to_release: &[NodeName],
     context: &Context<'_>,
 ) -> Result<Live, Error> {
-    let asked = control_plane
-        .machines
-        .iter()
-        .map(|machine| ask(machine, &control_plane.namespace, &found.trust, context));
-    let mut answers = join_all(asked).await;
     let status = object.status.as_ref();
     let rollout = status.and_then(|status| status.rollout.as_ref());
     let is_rolling = rollout.is_some_and(|rollout| rollout.plan.is_some());
+    let was_ready = !is_rolling && status.is_some_and(|status| is_true(&status.conditions, READY));
+    let (namespace, trust) = (&control_plane.namespace, &found.trust);
+    let machines = control_plane.machines.iter();
+    let asked = machines.map(|machine| ask(machine, was_ready, namespace, trust, context));
+    let mut answers = join_all(asked).await;
     if is_rolling {
         compare_writes(&mut answers).await;
     }
@@ -151,9 +152,16 @@ fn refusals(asked: Vec<Option<Result<(), String>>>) -> Vec<Option<String>> {
 }
 
 /// Asks the API server of a machine.
-async fn ask(machine: &Machine, namespace: &str, trust: &Trust, context: &Context<'_>) -> Answer {
+async fn ask(
+    machine: &Machine,
+    was_ready: bool,
+    namespace: &str,
+    trust: &Trust,
+    context: &Context<'_>,
+) -> Answer {
     let (endpoint, fence) = (machine.api_endpoint(), context.leadership.fence());
-    match workload::ask(&endpoint, &trust.ca_pem, &trust.identity, fence, namespace).await {
+    let (ca_pem, identity) = (&trust.ca_pem, &trust.identity);
+    match workload::ask(&endpoint, was_ready, ca_pem, identity, fence, namespace).await {
         Ok(Some((readiness, client))) => {
             let version = match readiness.is_ready() {
                 true => workload::served_version(&client).await,

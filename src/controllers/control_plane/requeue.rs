@@ -5,13 +5,21 @@ use std::time::Duration;
 use super::plan::upgrade::record;
 use super::progress::Progress;
 use super::status::Facts;
-use crate::conditions::{READY, is_true};
+use crate::conditions::{READY, UP_TO_DATE, is_true};
 use crate::controllers::machine_secrets::plan::Blocked;
 use crate::controllers::requeue::{pause, requeue_stalled};
 use crate::crd::{ControlPlaneStatus, RolloutPhase};
 
 /// Requeue time of a control plane that is ready.
 const SETTLED: Duration = Duration::from_secs(30);
+/// The same once it is up to date, and its status has not changed for [`CALM`]. Edited files have to be noticed within a minute.
+const RESTING: Duration = Duration::from_secs(55);
+const CALM: Duration = Duration::from_secs(300);
+
+/// The longest pause if the reports of agents are this old: a reconcile for an event may have used those of an earlier one.
+pub fn longest(age_of_reports: Duration) -> Duration {
+    SETTLED.max(RESTING.saturating_sub(age_of_reports))
+}
 
 /// Time until the next reconcile. `stable_for` is how long the status has not changed.
 pub fn requeue(facts: &Facts<'_>, status: &ControlPlaneStatus, stable_for: Duration) -> Duration {
@@ -43,9 +51,25 @@ pub fn requeue(facts: &Facts<'_>, status: &ControlPlaneStatus, stable_for: Durat
     }
     let phase = status.rollout.as_ref().map(|rollout| rollout.phase);
     let next = probed.rollout.as_ref();
+    let is_calm = stable_for >= CALM && is_true(&status.conditions, UP_TO_DATE);
     match (phase, next.and_then(|next| next.closed.as_ref())) {
         (Some(RolloutPhase::Rolling), _) => pause(Duration::from_secs(2), stable_for),
         (Some(RolloutPhase::AwaitingWindow), Some(closed)) => SETTLED.min(closed.lasts(facts.now)),
+        (None | Some(RolloutPhase::Idle), _) if is_calm => RESTING,
         _ => SETTLED,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::rollout::ANSWER_PERIOD;
+
+    #[test]
+    fn no_report_gets_older_than_a_minute() {
+        assert_eq!(longest(Duration::ZERO), RESTING);
+        for age in (0..ANSWER_PERIOD.as_secs()).map(Duration::from_secs) {
+            assert!(age + longest(age) < Duration::from_secs(60), "{age:?}");
+        }
     }
 }

@@ -74,8 +74,9 @@ impl<'a> WorkerAgents<'a> {
                 let account = match agent(self.facts, name, node) {
                     Ok(agent) => {
                         let namespace = &self.facts.pool.namespace;
-                        let trust = &self.trust;
-                        let account = trust.account(&agent, name, wanted, namespace, self.context);
+                        let (trust, context) = (&self.trust, self.context);
+                        let account =
+                            trust.account(&agent, false, name, wanted, namespace, context);
                         account.await
                     }
                     Err(why) => Err(why),

@@ -63,8 +63,8 @@ async fn reach(
     let mut why = "no machine serves".to_owned();
     for machine in &control_plane.machines {
         let (endpoint, fence) = (machine.api_endpoint(), context.leadership.fence());
-        let namespace = &control_plane.namespace;
-        let asked = workload::ask(&endpoint, &ca.certificate_pem, &identity, fence, namespace);
+        let (ca_pem, namespace) = (&ca.certificate_pem, &control_plane.namespace);
+        let asked = workload::ask(&endpoint, false, ca_pem, &identity, fence, namespace);
         why = match asked.await {
             Ok(Some((Readiness::Ready, client))) => {
                 let now = context.clock.monotonic();

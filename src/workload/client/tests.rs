@@ -132,6 +132,28 @@ async fn a_handshake_may_take_as_long_as_its_call() {
     assert_eq!(asked.await.unwrap(), Readiness::Unreachable(late));
 }
 
+/// It is asked for years. Once it is gone, the status says the same as of one that has never answered.
+#[tokio::test]
+async fn an_api_server_that_was_ready_gets_no_connection_just_to_see_whether_it_listens() {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+    let server = HostPort {
+        host: Ipv4Addr::LOCALHOST.to_string(),
+        port: listener.local_addr().unwrap().port(),
+    };
+    let now = Clock::system().now();
+    let ca = issue_ca(Ca::Cluster, KeyAlgorithm::EcdsaP256, YEAR, now).unwrap();
+    let (ca_pem, may_write) = (&ca.certificate_pem, Arc::new(|| false));
+    let asked = Box::pin(ask(&server, true, ca_pem, &ca, may_write, "clusters"));
+    let ends = async move {
+        let (first, _) = listener.accept().await.unwrap();
+        drop(listener);
+        first.peek(&mut [0; 1]).await.unwrap()
+    };
+    let (answer, sent) = tokio::join!(asked, ends);
+    assert_eq!(sent, 1, "the first connection begins a handshake");
+    assert!(answer.unwrap().is_none());
+}
+
 /// Kubelets report the addresses of their machines themselves, and all agents have certificates from the same CA.
 #[tokio::test]
 async fn a_machine_does_not_answer_for_another_one() {

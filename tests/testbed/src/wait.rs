@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Error, Result};
 
+use super::process::check_not_interrupted;
 use super::progress::say;
 
 /// Longest wait for the operator or an API server. It is this long for busy CPUs.
@@ -49,6 +50,7 @@ pub async fn until_within<T>(
 ) -> Result<T> {
     let mut wait = Wait::new(what, limit);
     loop {
+        check_not_interrupted()?;
         let looked = Instant::now();
         match look().await {
             Ok(found) => return Ok(found),
@@ -59,11 +61,19 @@ pub async fn until_within<T>(
 }
 
 /// The same for code that is not async.
-pub fn block_until<T>(what: &str, limit: Duration, look: impl FnMut() -> Result<T>) -> Result<T> {
-    poll_until(PROGRAM_POLL, what, limit, look)
+pub fn block_until<T>(
+    what: &str,
+    limit: Duration,
+    mut look: impl FnMut() -> Result<T>,
+) -> Result<T> {
+    poll_until(PROGRAM_POLL, what, limit, || {
+        check_not_interrupted().map_err(|error| Hopeless(error.to_string()))?;
+        look()
+    })
 }
 
-/// The same with another shortest pause between two looks, for looks that start no programs.
+/// The same with another shortest pause between two looks, for looks that start no programs. It outlasts an interrupt, because
+/// the clean-up waits with it.
 pub fn poll_until<T>(
     shortest: Duration,
     what: &str,

@@ -25,8 +25,9 @@ use crate::user_data;
 const GOAL: f64 = 0.3;
 /// Default time to measure: the operator checks kubeadm's objects in workload clusters only this often.
 pub const ROUND: Duration = Duration::from_secs(300);
-/// The operator counts as settled after this time without a write. By then, it has reconciled every object.
-const QUIET: Duration = Duration::from_secs(60);
+/// The operator counts as settled after this time without a write. By then, no status has changed for five minutes, and it
+/// probes machines less often.
+const QUIET: Duration = Duration::from_secs(420);
 const LIMIT: Duration = Duration::from_secs(900);
 
 /// Creates `count` control planes of three machines, waits until the operator has settled, and then measures it for `watched`.

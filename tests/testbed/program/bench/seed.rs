@@ -15,16 +15,16 @@ use serde_json::Value;
 use testbed::network::SWITCH;
 use testbed::stage::{NAMESPACE, Stage, condition_of};
 use testbed::wait::until_within;
-use testbed::{netns, process, progress};
+use testbed::{netns, process, progress, up};
 
 use super::objects::SILENT;
 
 /// Longest wait for thousands of objects.
-const LIMIT: Duration = Duration::from_secs(900);
-/// Interval between lists of all objects, because each list takes CPU from the operator.
+const LIMIT: Duration = Duration::from_secs(1800);
+/// Interval between lists of all objects, and once more for each hundred: lists take CPU from the seed and the operator.
 const LOOK: Duration = Duration::from_secs(2);
 
-/// Runs async `work` with an admin's client of the seed, in the seed's network namespace.
+/// Runs async `work` with an admin's client of the seed, in the seed's network namespace. An interrupt ends it.
 pub fn with_client<T: Send, F: Future<Output = Result<T>>>(
     stage: &Stage,
     work: impl FnOnce(Client) -> F + Send,
@@ -35,7 +35,13 @@ pub fn with_client<T: Send, F: Future<Output = Result<T>>>(
             .worker_threads(1)
             .enable_all()
             .build()?;
-        runtime.block_on(async { work(stage.seed.client().await?).await })
+        runtime.block_on(async {
+            let interrupt = up::interrupted()?;
+            tokio::select! {
+                done = async { work(stage.seed.client().await?).await } => done,
+                signal = interrupt => Err(signal),
+            }
+        })
     })
 }
 
@@ -137,8 +143,9 @@ where
     K: Clone + Debug + DeserializeOwned + Serialize,
 {
     let api: Api<K> = Api::namespaced(client.clone(), NAMESPACE);
+    let pause = LOOK * u32::try_from(1 + count / 100)?;
     until_within(&format!("{condition} of {count}"), LIMIT, async || {
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(pause).await;
         let list = serde_json::to_value(api.list(&ListParams::default()).await?.items)?;
         let objects = list.as_array().context("no list")?;
         let says = |object: &&Value| condition_of(object, condition) == Some("True");
