@@ -49,12 +49,12 @@ events! {
     /// Somebody had edited files of a machine, and its agent gets Seedbed's again, as `rollout.driftPolicy` says. The note names
     /// the files.
     EditsOverwritten = Normal "Restoring" on "ControlPlane, EtcdCluster, NodePool"
-    /// Control-plane Nodes had other taints than the spec says. The operator gave them those of the spec. The note names the
-    /// field to change instead.
-    TaintsRestored = Normal "Restoring" on "ControlPlane"
-    /// Control-plane Nodes lacked labels of the spec, or somebody had given them other values. The operator gave them those of
-    /// the spec. The note names the field to change instead.
-    LabelsRestored = Normal "Restoring" on "ControlPlane"
+    /// Nodes had other taints than the spec says. The operator gave them those of the spec. The note names the field to change
+    /// instead.
+    TaintsRestored = Normal "Restoring" on "ControlPlane, NodePool"
+    /// Nodes lacked labels of the spec, or somebody had given them other values. The operator gave them those of the spec. The
+    /// note names the field to change instead.
+    LabelsRestored = Normal "Restoring" on "ControlPlane, NodePool"
     /// Somebody had changed or deleted what kubeadm makes in a new cluster, such as kube-proxy. The operator has restored it. The
     /// note names the objects, and the fields that turn addons off.
     ObjectsRestored = Normal "Restoring" on "ControlPlane"

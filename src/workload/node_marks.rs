@@ -12,13 +12,18 @@ use crate::objects::names;
 const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
 const EXCLUDE_FROM_LOAD_BALANCERS: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
 
-/// Labels of control-plane Nodes that no field of the spec turns off.
-const BUILT_IN: [&str; 5] = [
+/// Labels of Nodes that no field of the spec turns off.
+const BUILT_IN: [&str; 10] = [
     CONTROL_PLANE,
     EXCLUDE_FROM_LOAD_BALANCERS,
     names::LABEL_NODE_REVISION,
     names::LABEL_NODE_BOOT_REVISION,
     names::LABEL_NODE_MEMBER,
+    names::LABEL_NODE_POOL,
+    names::LABEL_NODE_VERSION,
+    names::NODE_LABEL_POOL,
+    names::NODE_LABEL_CONTROL_PLANE,
+    names::NODE_LABEL_DRAIN_TIMEOUT,
 ];
 
 /// The marks of one node.

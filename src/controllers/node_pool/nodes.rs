@@ -12,6 +12,7 @@ use crate::conditions::EventReason;
 use crate::controllers::context::Context;
 use crate::controllers::node_steps::until_deadline;
 use crate::domain::{NodeName, Worker, rfc3339};
+use crate::kube_ext::events::EventSpec;
 use crate::objects::names;
 use crate::workload;
 use crate::workload::drain_rules::counted_from;
@@ -145,9 +146,42 @@ async fn mark(
         let now = context.clock.monotonic();
         context.workloads.labelled(&facts.workload.uid, now);
     }
+    if applied.in_place && applied.written > 0 {
+        let object = &*facts.observed.object;
+        for event in restored_marks(&marks, &seen) {
+            context.events.publish(object, &event).await;
+        }
+    }
     let problems = applied.problems.into_iter();
     let texts = problems.map(|problem| format!("{}: {}", problem.object, problem.message));
     outcome.problems.extend(texts);
+}
+
+/// Events about what `kubectl label` or `kubectl taint` had changed. `before` has the Node of each of `marks`, in their order.
+fn restored_marks(marks: &[NodeMarks], before: &[NodeView]) -> Vec<EventSpec> {
+    let event = |reason: EventReason, field: &str, changed: fn(&NodeMarks, &NodeView) -> bool| {
+        let pairs = marks.iter().zip(before);
+        let restored = pairs.filter(|(marks, node)| changed(marks, node));
+        let nodes: Vec<&str> = restored.map(|(_, node)| node.name.as_str()).collect();
+        // The Nodes come last, because a long note is cut off.
+        let note = format!(
+            "Nodes got the {field} of the spec (to change or remove one, edit spec.{field} or \
+             spec.machines[].{field}): {}",
+            nodes.join(", ")
+        );
+        (!nodes.is_empty()).then(|| reason.event(note))
+    };
+    let taints = event(
+        EventReason::TaintsRestored,
+        "taints",
+        NodeMarks::taints_were_changed,
+    );
+    let labels = event(
+        EventReason::LabelsRestored,
+        "labels",
+        NodeMarks::labels_were_changed,
+    );
+    taints.into_iter().chain(labels).collect()
 }
 
 /// The desired labels and taints of a Node of the pool.
@@ -183,5 +217,51 @@ pub fn marks_of(published: &Published<'_>, name: NodeName, node: &Node) -> NodeM
             .unwrap_or_default(),
         cri_socket: worker
             .and_then(|worker| workload::annotated_socket(cluster, &worker.cri_socket)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// The events about a worker that should have the label `tier=web`. `ours` is the only label that is still ours.
+    fn events(ours: Option<&str>, labels: &Value, taints: &Value) -> Vec<EventSpec> {
+        let wanted = [("tier", "web"), (names::LABEL_NODE_POOL, "listed")];
+        let wanted = wanted.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let marks = NodeMarks {
+            node: "w-1".parse().unwrap(),
+            labels: wanted.into(),
+            taints: Vec::new(),
+            cri_socket: None,
+        };
+        let node =
+            json!({"metadata": {"name": "w-1", "labels": labels}, "spec": {"taints": taints}});
+        let mut node = NodeView::from(serde_json::from_value::<Node>(node).unwrap());
+        node.our_labels.extend(ours.map(str::to_owned));
+        restored_marks(&[marks], &[node])
+    }
+
+    #[test]
+    fn what_was_changed_by_hand_is_told_with_its_field() {
+        let taints =
+            json!([{"key": "node-role.kubernetes.io/control-plane", "effect": "NoSchedule"}]);
+        let found = events(
+            Some(names::LABEL_NODE_POOL),
+            &json!({"tier": "db"}),
+            &taints,
+        );
+        let reasons: Vec<&str> = found.iter().map(|event| event.reason).collect();
+        assert_eq!(reasons, ["TaintsRestored", "LabelsRestored"]);
+        let expected = "Nodes got the labels of the spec (to change or remove one, edit spec.labels or \
+                        spec.machines[].labels): w-1";
+        assert_eq!(found[1].note, expected);
+    }
+
+    #[test]
+    fn new_nodes_and_labels_without_a_field_have_no_event() {
+        assert!(events(None, &json!({}), &json!([])).is_empty());
+        assert!(events(Some("tier"), &json!({"tier": "web"}), &json!([])).is_empty());
     }
 }

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::core::v1::{Node, Pod, Secret};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::Api;
-use kube::api::{DeleteParams, ListParams, PostParams};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use seedbed::crd::NodePool;
 use serde_json::{Value, json};
 use testbed::wait::until;
@@ -55,6 +55,7 @@ fn a_machine_joins_whenever_it_comes_and_leaves_nothing_behind() {
         ensure!(answer(cluster, &waiting).await? == Answer::Issued);
         cluster.register("l-1").await?;
         marked(cluster, "l-1").await?;
+        relabelled_by_hand(cluster, "l-1").await?;
 
         // The other machine comes even later, with its first token.
         ensure!(cluster.token_of("l-2").await? == second);
@@ -106,6 +107,22 @@ async fn marked(cluster: &Cluster<'_>, name: &str) -> Result<()> {
             && labels.contains_key("seedbed.dev/revision")
             && taints.iter().any(|taint| taint.key == "dedicated");
         ensure!(marked, "{labels:?}, {taints:?}");
+        Ok(())
+    })
+    .await
+}
+
+/// The label comes back, and an event says where to change it.
+async fn relabelled_by_hand(cluster: &Cluster<'_>, name: &str) -> Result<()> {
+    let nodes: Api<Node> = Api::all(cluster.space.client.clone());
+    let patch = Patch::Merge(json!({"metadata": {"labels": {"tier": "db"}}}));
+    nodes.patch(name, &PatchParams::default(), &patch).await?;
+    marked(cluster, name).await?;
+    until("an event about the label", async || {
+        let events = cluster.events().await?;
+        let mut told = events.iter().filter(|(why, _)| why == "LabelsRestored");
+        let has_field = told.any(|(_, note)| note.contains("spec.labels"));
+        ensure!(has_field, "{events:?}");
         Ok(())
     })
     .await
