@@ -4,8 +4,11 @@
 //! quotes them. Long strings stay on one line, because some parsers keep the line breaks of folded ones. Keys keep the order of
 //! the value: `serde_json::Value` sorts them, as client-go does.
 
+use std::borrow::Cow;
+
 use serde::Serialize;
 use serde_json::Value;
+use serde_saphyr::granit_parser::{self, Event, Parser, ScalarStyle};
 
 use crate::bounds::Bound;
 
@@ -46,9 +49,73 @@ pub fn documents(
     text: &str,
     options: serde_saphyr::Options,
 ) -> Result<Vec<Value>, serde_saphyr::Error> {
-    let mut documents: Vec<Value> = serde_saphyr::from_multiple_with_options(text, options)?;
+    let text = respell_scalars(text);
+    let mut documents: Vec<Value> = serde_saphyr::from_multiple_with_options(&text, options)?;
     documents.iter_mut().for_each(whole_numbers);
     Ok(documents)
+}
+
+/// Applies [`respelled`] to every plain scalar without a tag. Only the parser's events tell which those are.
+fn respell_scalars(text: &str) -> Cow<'_, str> {
+    // Hardly any text has such a word, and needs the second parse.
+    let mut words = text.split([' ', '\t', '\r', '\n', ',', ':', '[', ']', '{', '}']);
+    if words.all(|word| respelled(word).is_none()) {
+        return Cow::Borrowed(text);
+    }
+    let mut options = granit_parser::Options::default();
+    options.set_emit_comments(false);
+    let (mut result, mut done) = (String::new(), 0);
+    // This parser expands no aliases. The caller's parse reports errors, and enforces the budget.
+    for (event, span) in Parser::new_from_str_with_options(text, options).map_while(Result::ok) {
+        if let Event::Scalar(plain, ScalarStyle::Plain, _, None) = event
+            && let Some(spelling) = respelled(&plain)
+            && let Some(range) = span.byte_range()
+            && let Some(before) = text.get(done..range.start)
+        {
+            result.extend([before, spelling.as_str()]);
+            done = range.end;
+        }
+    }
+    result.push_str(text.get(done..).unwrap_or_default());
+    Cow::Owned(result)
+}
+
+/// Another spelling of a plain scalar, where serde-saphyr needs one to agree with Go: there, `1__0.5` is a number, and `yEs`
+/// and `12e4567`, which overflows, are text.
+fn respelled(plain: &str) -> Option<String> {
+    let is_between_digits =
+        |at: &[u8]| at[1] != b'_' || (at[0].is_ascii_digit() && at[2].is_ascii_digit());
+    let bare = match plain.as_bytes() {
+        [b'0'..=b'9' | b'+' | b'-', ..] => plain.replace('_', ""),
+        all @ [b'.', .., b'0'..=b'9'] if all.windows(3).all(is_between_digits) => {
+            plain.replace('_', "")
+        }
+        all => {
+            let mut booleans = ["true", "false", "yes", "no", "on", "off"].into_iter();
+            let is_mixed = booleans.any(|word| word.eq_ignore_ascii_case(plain))
+                && all.iter().skip(1).any(u8::is_ascii_uppercase)
+                && all.iter().any(u8::is_ascii_lowercase);
+            return is_mixed.then(|| format!("'{plain}'"));
+        }
+    };
+    let is_number = match bare.parse::<f64>() {
+        Ok(number) if !number.is_finite() => return Some(format!("'{plain}'")),
+        Ok(_) => true,
+        Err(_) => is_prefixed_integer(&bare),
+    };
+    (is_number && bare != plain).then_some(bare)
+}
+
+/// Whether this is a hexadecimal, octal or binary integer, such as `-0x1F`.
+fn is_prefixed_integer(text: &str) -> bool {
+    let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
+    let (radix, digits) = match unsigned.split_at_checked(2) {
+        Some(("0x" | "0X", digits)) => (16, digits),
+        Some(("0o" | "0O", digits)) => (8, digits),
+        Some(("0b" | "0B", digits)) => (2, digits),
+        _ => return false,
+    };
+    !digits.starts_with(['+', '-']) && i64::from_str_radix(digits, radix).is_ok()
 }
 
 /// Turns floats without a fraction into integers, as Go prints them.
@@ -163,6 +230,19 @@ mod tests {
             to_yaml(&value).unwrap(),
             "a: {}\nb:\n- x: 1\n  z:\n  - '-'\n  - p\nc: \"\"\nd: true\ne: \"0\"\n"
         );
+    }
+
+    #[test]
+    fn only_plain_scalars_lose_their_underscores() {
+        let text = "é: &a 1__0 # 1_\nb: [*a, 1_0.5 , '1_', \"1_\", !!str 1_, 1_a, 1_ 2_, oN]\nc: |\n  1_\n---\nd: 0x1F_";
+        let first = json!({
+            "é": 10,
+            "b": [10, 10.5, "1_", "1_", "1_", "1_a", "1_ 2_", "oN"],
+            "c": "1_\n",
+        });
+        let read = documents(text, bounded()).unwrap();
+        assert_eq!(read, [first, json!({"d": 31})]);
+        assert!(documents("a: [1_, 'b", bounded()).is_err());
     }
 
     proptest! {
