@@ -17,6 +17,7 @@ mod etcd_in_place;
 mod etcd_reimaged;
 mod external_etcd;
 mod faults;
+mod field_cases;
 mod hardened;
 mod in_place;
 mod ip_families;

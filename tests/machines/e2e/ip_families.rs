@@ -69,6 +69,9 @@ fn founded(stage: &MachineStage, name: &str, families: Families) -> Result<()> {
     for machine in &machines {
         check_machine(&cluster, machine, &families.addresses(machine.address()))?;
     }
+    if families == Families::Both {
+        soon(|| check_node_ranges(&cluster))?;
+    }
     pods::wait_addons(&cluster)?;
     check_pods(&cluster, &machines, families)?;
     tell(name, "pods reach each other and a Service");
@@ -85,9 +88,14 @@ fn change(spec: &mut Value, families: Families) {
     });
     spec["machines"] = machines.collect();
     spec["endpoint"]["host"] = json!(families.addresses(ENDPOINT)[0]);
+    let (ipv6_pods, ipv6_services) = match families {
+        // As in kubeadm's guide to dual stack, Services lie in the second /64 of the pods' range.
+        Families::Both => ("fd00:10:244::/56", "fd00:10:244:1::/112"),
+        Families::Ipv6 => ("fd00:10:244::/48", "fd00:10:96::/112"),
+    };
     spec["network"] = json!({
-        "podCIDRs": families.of("198.18.64.0/18", "fd00:10:244::/48"),
-        "serviceCIDRs": families.of("198.19.0.0/16", "fd00:10:96::/112"),
+        "podCIDRs": families.of("198.18.64.0/18", ipv6_pods),
+        "serviceCIDRs": families.of("198.19.0.0/16", ipv6_services),
     });
     // As in the example, each machine replaces 64 with a number of its own.
     let pods = families.of("198.18.64.0/24", "fd00:10:244:64::/64");
@@ -123,6 +131,16 @@ fn check_machine(cluster: &Cluster<'_>, machine: &Machine, addresses: &[IpAddr])
         ensure!(own == json!(addresses), "{status:#}");
         Ok(())
     })
+}
+
+/// Checks that the controller manager gives each Node an IPv6 range, and none the one with the Services.
+fn check_node_ranges(cluster: &Cluster<'_>) -> Result<()> {
+    let path = "-o=jsonpath={.items[*].spec.podCIDRs[1]}";
+    let found = cluster.kubectl(&["get", "nodes", path])?;
+    let ranges: Vec<&str> = found.split_whitespace().collect();
+    let is_apart = !ranges.contains(&"fd00:10:244:1::/64");
+    ensure!(ranges.len() == 3 && is_apart, "{found}");
+    Ok(())
 }
 
 /// Checks that a pod reaches one on another machine at each of its addresses, and through a Service, by address and by name.

@@ -74,7 +74,7 @@ pub(super) fn boot_as(cluster: &Cluster<'_>, number: u8, member: &str) -> Result
 }
 
 /// Waits until etcd has exactly these voters, all of them healthy, and the control plane is Ready. Returns how long that took.
-fn wait_members(cluster: &Cluster<'_>, wanted: &[&str]) -> Result<Duration> {
+pub(super) fn wait_members(cluster: &Cluster<'_>, wanted: &[&str]) -> Result<Duration> {
     let began = Instant::now();
     block_until(&format!("the voters {wanted:?}"), MACHINES_LIMIT, || {
         let object = cluster.stage.get("etcdcluster", &cluster.name)?;
@@ -113,7 +113,7 @@ pub(super) fn annotate(cluster: &Cluster<'_>, machine: &str, annotation: &str) -
     cluster.stage.kubectl(&annotate).map(drop)
 }
 
-fn patch(cluster: &Cluster<'_>, patch: &Value) -> Result<()> {
+pub(super) fn patch(cluster: &Cluster<'_>, patch: &Value) -> Result<()> {
     let patch = patch.to_string();
     let arguments = [
         "-n",

@@ -22,7 +22,7 @@ const PIECE: usize = 40;
 /// Number of characters of a token's secret half in base64 that do not depend on what follows.
 const ENCODED_TOKEN: usize = 20;
 /// Folders on a worker that may have rendered files, or files of programs that read those.
-pub const WORKER_FOLDERS: &[&str] = &[
+const WORKER_FOLDERS: &[&str] = &[
     "/etc",
     "/root",
     "/tmp",
@@ -56,7 +56,7 @@ pub struct Needles {
 
 /// How much was searched.
 #[derive(Default)]
-pub struct Seen {
+struct Seen {
     places: usize,
     bytes: usize,
 }
@@ -254,11 +254,7 @@ fn has_one_of(text: &str, needles: &BTreeSet<String>) -> bool {
 }
 
 /// Checks every file below a folder. Does not follow links.
-pub fn search(
-    folder: &Path,
-    seen: &mut Seen,
-    check: &dyn Fn(&Path, &str) -> Result<()>,
-) -> Result<()> {
+fn search(folder: &Path, seen: &mut Seen, check: &dyn Fn(&Path, &str) -> Result<()>) -> Result<()> {
     for entry in fs::read_dir(folder).with_context(|| folder.display().to_string())? {
         let entry = entry?;
         let (path, kind) = (entry.path(), entry.file_type()?);

@@ -107,6 +107,44 @@ fn a_broken_ca_is_named_and_nothing_is_published_until_it_is_whole() {
 }
 
 #[test]
+fn a_ca_that_cannot_sign_stalls_with_the_reason() {
+    SeedStage::run("operator", async |stage| {
+        let [mut expired, mut leaf, mut root] = ["my-ca", "my-ca", "my-root"].map(params);
+        expired.not_after = rcgen::date_time_ymd(2020, 1, 1);
+        leaf.is_ca = IsCa::NoCa;
+        root.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+        for (name, pair, words) in [
+            (
+                "expired-ca",
+                self_signed(&expired),
+                "expired at 2020-01-01T00:00:00Z; store one that is valid",
+            ),
+            ("leaf-as-ca", self_signed(&leaf), "is not a CA's"),
+            (
+                "long-path",
+                bundle_below(root),
+                "certificate 2 has a path length constraint",
+            ),
+        ] {
+            let space = Space::new(stage, name).await?;
+            space.create(&secret("prod-ca", None, &pair)).await?;
+            let operator = Operator::start(&space, "one", &[]).await?;
+            space.control_plane(control_plane("prod")).await?;
+            let message = space
+                .condition("prod", "Stalled", "True", "MissingInput")
+                .await?;
+            for part in ["Secret prod-ca, key tls.crt", words] {
+                ensure!(message.contains(part), "no {part} in: {message}");
+            }
+            let made: Vec<String> = space.secrets().await?.into_keys().collect();
+            ensure!(!made.iter().any(|name| name.contains("-m-")), "{made:?}");
+            operator.stop().await?;
+        }
+        Ok(())
+    });
+}
+
+#[test]
 fn a_file_that_is_not_there_yet_is_waited_for() {
     SeedStage::run("operator", async |stage| {
         let space = Space::new(stage, "contents").await?;
@@ -213,8 +251,12 @@ fn params(name: &str) -> CertificateParams {
 
 /// A self-signed CA with a PKCS#8 key.
 pub(super) fn ca(name: &str) -> Pair {
+    self_signed(&params(name))
+}
+
+fn self_signed(params: &CertificateParams) -> Pair {
     let key = KeyPair::generate().expect("a key");
-    let certificate = params(name).self_signed(&key).expect("a certificate");
+    let certificate = params.self_signed(&key).expect("a certificate");
     let key = key.serialize_pem();
     assert!(key.starts_with("-----BEGIN PRIVATE KEY-----"), "PKCS#8");
     [("tls.crt", certificate.pem()), ("tls.key", key)]
@@ -222,11 +264,13 @@ pub(super) fn ca(name: &str) -> Pair {
 
 /// An intermediate CA, followed by the root that signed it.
 pub(super) fn bundle() -> Pair {
+    bundle_below(params("my-root"))
+}
+
+fn bundle_below(root_params: CertificateParams) -> Pair {
     let root_key = KeyPair::generate().expect("a key");
-    let root = params("my-root")
-        .self_signed(&root_key)
-        .expect("a certificate");
-    let issuer = Issuer::new(params("my-root"), root_key);
+    let root = root_params.self_signed(&root_key).expect("a certificate");
+    let issuer = Issuer::new(root_params, root_key);
     let key = KeyPair::generate().expect("a key");
     let own = params("my-ca")
         .signed_by(&key, &issuer)

@@ -55,6 +55,11 @@ impl Disk {
         self.folder.join("containerd")
     }
 
+    /// The folders with everything that the machine has written: the overlay's upper layer, and the containerd store.
+    pub(super) fn written(&self) -> [PathBuf; 2] {
+        [self.folder.join("upper"), self.containerd()]
+    }
+
     /// Unmounts and removes everything. The machine must be off.
     pub(super) fn wipe(&self) -> Result<()> {
         progress::output(Command::new("umount").arg(self.root()))?;

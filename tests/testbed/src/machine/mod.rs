@@ -101,6 +101,11 @@ impl Machine {
         self.disk.root().join(path.trim_start_matches('/'))
     }
 
+    /// The folders on this machine that hold everything that it has written to its disk. Only for reading.
+    pub fn written(&self) -> [PathBuf; 2] {
+        self.disk.written()
+    }
+
     /// Whether it is switched on.
     pub fn is_on(&self) -> bool {
         self.process().as_ref().is_some_and(Process::is_running)
