@@ -10,6 +10,7 @@
 
 mod defaults;
 mod documents;
+mod equivalents;
 mod error;
 mod host_files;
 mod kubeadm;

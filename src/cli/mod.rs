@@ -28,6 +28,7 @@ mod render;
 mod renew;
 mod seed;
 pub mod status;
+mod warnings;
 
 /// Highly available Kubernetes control planes on your own machines.
 #[derive(Parser)]

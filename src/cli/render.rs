@@ -18,6 +18,7 @@ use clap::Args;
 use super::machines::{self, RenderError, Rendered};
 use super::manifest;
 use super::objects::{self, Objects};
+use super::warnings::warnings;
 use crate::domain::ControlPlane;
 use crate::machine_config::Contents;
 use crate::pki::secret_names;
@@ -80,6 +81,7 @@ pub(super) fn render(args: &Render, out: &mut impl Write) -> Result<(), Box<dyn 
     let (pki, now) = (PkiFolder::open(&pki_path)?, Clock::system().now());
     let token: Token = PLACEHOLDER.parse()?;
     let rendered = machines::render(&objects, |of| pki.complete(of, now), Some(&token))?;
+    let warned = warned(&objects, &rendered);
     let is_alone = rendered.len() == 1;
     let rendered = rendered.into_iter().map(|object| placed(object, is_alone));
     let rendered = rendered.collect::<Result<Vec<_>, _>>()?;
@@ -97,6 +99,7 @@ pub(super) fn render(args: &Render, out: &mut impl Write) -> Result<(), Box<dyn 
             );
         }
     }
+    said += &warned;
     output.write(&rendered)?;
     out.write_all(super::printable(&said).as_bytes())?;
     for control_plane in &objects.control_planes {
@@ -111,6 +114,22 @@ pub(super) fn render(args: &Render, out: &mut impl Write) -> Result<(), Box<dyn 
         )?;
     }
     Ok(())
+}
+
+/// A line for each warning about a control plane.
+fn warned(objects: &Objects, rendered: &[Rendered]) -> String {
+    let mut lines = String::new();
+    for of in &objects.control_planes {
+        let own = rendered
+            .iter()
+            .filter(|one| one.kind == "ControlPlane" && one.name == of.name);
+        let machines = own.flat_map(|one| &one.machines);
+        let machines: Vec<_> = machines.map(|(_, contents)| &contents.machine).collect();
+        for warning in warnings(of, &machines) {
+            lines += &format!("warning: ControlPlane {}: {warning}\n", of.name);
+        }
+    }
+    lines
 }
 
 /// Assembles the user data of an object's machines. A single object has no folder of its own in the output.

@@ -169,6 +169,38 @@ fn files_that_machines_must_have_are_named() {
 }
 
 #[test]
+fn what_seedbed_says_in_another_way_is_translated() {
+    let input = "apiVersion: kubeadm.k8s.io/v1beta4\nkind: InitConfiguration\nnodeRegistration: {name: cp-1}\n\
+                 localAPIEndpoint: {advertiseAddress: 192.0.2.11}\ntimeouts: {controlPlaneComponentHealthCheck: 10m1s}\n---\n\
+                 apiVersion: kubeadm.k8s.io/v1beta4\nkind: ClusterConfiguration\nkubernetesVersion: v1.37.1+vendor.1\n\
+                 networking: {podSubnet: 10.0.0.1/8}\ncaCertificateValidityPeriod: 720h\netcd: {local: {imageTag: 3.5.24-0}}\n";
+    let translation = seedbed::cli::import::translate(input.as_bytes(), None).expect("imported");
+    assert!(
+        translation.problems.is_empty(),
+        "{:?}",
+        translation.problems
+    );
+    let spec = serde_json::to_value(&translation.control_plane.spec).expect("JSON");
+    assert_eq!(spec["version"], "v1.37.1");
+    // It contains the range of services, which kubeadm accepts, too.
+    assert_eq!(spec["network"]["podCIDRs"][0], "10.0.0.0/8");
+    assert_eq!(spec["certificates"]["leafValidity"], "720h");
+    assert!(spec["etcd"]["imageTag"].is_null());
+    let patch = "spec: {containers: [{name: etcd, startupProbe: {failureThreshold: 61}}]}";
+    assert_eq!(spec["patches"][3]["patch"], patch);
+    let notes = translation.notes.join("\n");
+    for said in [
+        "v1.37.1_vendor.1",
+        "10.0.0.1/8",
+        "8760h",
+        "3.5.24-0",
+        "spec.endpoint: is not set",
+    ] {
+        assert!(notes.contains(said), "{said} in {notes}");
+    }
+}
+
+#[test]
 fn a_cluster_name_that_no_object_can_have_is_named() {
     let (_, notes) = imported("clusterName: Prod_EU");
     let expected = "metadata.name: clusterName \"Prod_EU\" cannot name an object; give --name";

@@ -64,6 +64,46 @@ fn refused(file: &Path, output: &Path, pki: Option<&Path>) -> String {
     String::from_utf8(done.stderr).expect("text")
 }
 
+#[test]
+fn what_may_be_a_mistake_gets_a_warning() {
+    let said = |name: &str, config: serde_json::Value| {
+        let file = format!("/etc/kubernetes/pki/{name}");
+        let object = serde_json::json!({
+            "apiVersion": "seedbed.dev/v1alpha1",
+            "kind": "ControlPlane",
+            "metadata": {"name": "prod"},
+            "spec": {
+                "version": "v1.37.1",
+                "replicas": 1,
+                "machines": [{"name": "cp-1", "address": "198.18.0.11"}],
+                "apiServer": {"extraArgs": [{"name": "tls-cert-file", "value": file}]},
+                "machineConfig": config,
+            },
+        });
+        let folder = tempfile::tempdir().expect("a folder");
+        let manifest = folder.path().join("manifest.yaml");
+        std::fs::write(&manifest, object.to_string()).expect("written");
+        rendered(&manifest, &folder.path().join("out"), None)
+    };
+    let found = said("nope.crt", serde_json::json!({}));
+    for words in [
+        "tls-cert-file needs \"/etc/kubernetes/pki/nope.crt\"",
+        "spec.endpoint: is not set",
+    ] {
+        assert!(found.contains(words), "{found}");
+    }
+    for (name, config) in [
+        ("apiserver.crt", serde_json::json!({})),
+        (
+            "own.crt",
+            serde_json::json!({"preCommands": ["fetch own.crt"]}),
+        ),
+    ] {
+        let found = said(name, config);
+        assert!(!found.contains("tls-cert-file"), "{found}");
+    }
+}
+
 /// Mode and, for files, content of everything below `root`, by path.
 fn tree(root: &Path) -> BTreeMap<String, (u32, Option<Vec<u8>>)> {
     let mut found = BTreeMap::new();

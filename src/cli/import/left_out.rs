@@ -32,8 +32,8 @@ const fn secret(field: &'static str, advice: &'static str) -> LeftOut {
 
 const CERTIFICATE_KEY: &str = "not needed, each machine gets its keys in its user data";
 /// kubeadm also writes the timeout into the startup probes of static pods.
-const TIMEOUT: &str = "not needed, Seedbed waits until the machines have booted; static pods that need more than 4 \
-                       minutes to start need a patch of startupProbe.failureThreshold";
+const TIMEOUT: &str = "Seedbed waits until the machines have booted; only the timeout of static pods is taken over, as \
+                       patches unless it is 4 minutes";
 
 const LEFT_OUT: [LeftOut; 13] = [
     secret(

@@ -15,8 +15,9 @@ use super::kubeadm::{
     NodeRegistration,
 };
 use super::name::{explain_missing_name, object_name};
-use super::{host_files, repeated};
+use super::{equivalents, host_files, repeated};
 use crate::bounds::Bound;
+use crate::cli::warnings::NO_ENDPOINT;
 use crate::crd::{
     Certificates, ControlPlane, ControlPlaneSpec, CoreDns, Endpoint, EtcdSource, ExternalEtcd,
     FeatureGate, FreeForm, KeyAlgorithm, KubeProxy, Machine, Network, NodeKubelet,
@@ -61,8 +62,14 @@ pub fn translate(input: &[u8], name: Option<&str>) -> Result<Translation, Import
     let chosen_name = control_plane.metadata.name.as_deref().unwrap_or_default();
     repeated::remove_arguments(&mut control_plane.spec, chosen_name, &mut notes);
     host_files::account_for(&mut control_plane.spec, &mut notes);
+    equivalents::replace_refused(&mut control_plane.spec, &mut notes);
+    if control_plane.spec.endpoint.is_none() && control_plane.spec.machines.len() == 1 {
+        notes.push(NO_ENDPOINT.to_owned());
+    }
     let resolved = resolve(&control_plane, &Inputs::default());
     let mut problems = resolved.err().unwrap_or_default();
+    // Only now, because `resolve` leaves some checks of patched containers to the renderer.
+    equivalents::startup_probes(&mut control_plane.spec, &documents, &mut notes);
     explain_missing_name(&control_plane, &mut problems);
     Ok(Translation {
         control_plane,

@@ -1,0 +1,79 @@
+//! What may be a mistake in a ControlPlane, but works on some machines, so that nothing refuses it. Pure.
+
+use std::path::{Path, PathBuf};
+
+use crate::crd::HostPathMount;
+use crate::domain::{ControlPlane, show};
+use crate::machine::MachineSpec;
+use crate::manifests::read_by;
+
+/// For a ControlPlane without an endpoint.
+pub(super) const NO_ENDPOINT: &str = "spec.endpoint: is not set and cannot be added later, so this control plane can never \
+                                      have a second machine; to keep that open, give a DNS name or virtual IP";
+
+/// The warnings about a control plane with these rendered machines.
+pub(super) fn warnings(control_plane: &ControlPlane, machines: &[&MachineSpec]) -> Vec<String> {
+    let mut found = Vec::new();
+    if control_plane.endpoint.is_none() {
+        found.push(NO_ENDPOINT.to_owned());
+    }
+    let components = [
+        ("apiServer", &control_plane.api_server.component),
+        ("controllerManager", &control_plane.controller_manager),
+        ("scheduler", &control_plane.scheduler),
+    ];
+    let components =
+        components.map(|(field, of)| (field, &of.extra_args[..], &of.extra_volumes[..]));
+    let etcd = control_plane.etcd.stacked();
+    let etcd = etcd.map(|members| ("etcd", &members.extra_args[..], &[][..]));
+    for (field, args, volumes) in components.into_iter().chain(etcd) {
+        for (arg, file) in args
+            .iter()
+            .flat_map(|arg| read_by(arg).map(move |file| (arg, file)))
+        {
+            if let Some(path) = on_machine(control_plane, volumes, file)
+                && !machines.iter().all(|machine| may_write(machine, &path))
+            {
+                found.push(format!(
+                    "spec.{field}.extraArgs: {} needs {}, which neither Seedbed nor spec.machineConfig writes; unless the \
+                     machines' image has it, correct the path or add it to spec.machineConfig.files",
+                    arg.name,
+                    show(&path.to_string_lossy())
+                ));
+            }
+        }
+    }
+    found
+}
+
+/// Where a container's file is on the machine. `None`: in a folder that the operating system fills, or that a patch mounts.
+fn on_machine(
+    control_plane: &ControlPlane,
+    volumes: &[HostPathMount],
+    file: &str,
+) -> Option<PathBuf> {
+    let file = Path::new(file);
+    let around = volumes
+        .iter()
+        .filter(|volume| file.starts_with(&volume.mount_path));
+    match around.max_by_key(|volume| volume.mount_path.len()) {
+        Some(volume) => {
+            let below = file.strip_prefix(&volume.mount_path).ok()?;
+            Some(Path::new(&volume.host_path).iter().chain(below).collect())
+        }
+        None => file
+            .starts_with(&control_plane.certificates_dir)
+            .then(|| file.to_owned()),
+    }
+}
+
+/// Whether the machine gets this file, or has a command that names it.
+fn may_write(machine: &MachineSpec, path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let mut commands = machine.pre_commands.iter().chain(&machine.post_commands);
+    machine
+        .files
+        .iter()
+        .any(|file| Path::new(&file.path) == path)
+        || commands.any(|command| command.contains(&*name))
+}
