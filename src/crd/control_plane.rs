@@ -68,6 +68,7 @@ use super::{
     validation = rules::within_inventory("replicas"),
     validation = rules::endpoint_required(),
     validation = rules::machines_outside_ranges(),
+    validation = rules::endpoint_outside_ranges(),
     validation = rules::machines_of_service_family(),
     validation = rules::one_way("endpoint.host", "''"),
     validation = rules::one_way("network.podCIDRs", "[]"),

@@ -49,7 +49,8 @@ fn may_contradict(patch: &Patch) -> bool {
         && match &patch.change {
             PatchChange::Strategic(change) => {
                 let change = change.to_string();
-                let mut words = [FOLDER, VOLUME, "$patch"].into_iter();
+                let mut words =
+                    [FOLDER, VOLUME, "$patch", "encryption-provider-config="].into_iter();
                 words.any(|word| change.contains(word))
             }
             PatchChange::Merge(_) | PatchChange::Json(_) => true,

@@ -44,3 +44,24 @@ pub(crate) fn unconfigured_plugin(args: &[Arg]) -> Option<String> {
         )
     })
 }
+
+/// An election timeout with which etcd does not start (`Config.Validate`): the index of the argument, and why it is refused.
+/// Both flags are in milliseconds.
+pub(crate) fn election_fault(args: &[Arg]) -> Option<(usize, String)> {
+    let last = |name: &str| args.iter().rposition(|arg| arg.name == name);
+    let (heartbeat, election) = (last("heartbeat-interval"), last("election-timeout"));
+    let value = |index: Option<usize>, default: u64| match index {
+        None => Some(default),
+        Some(index) => args[index].value.parse().ok(),
+    };
+    let index = election.or(heartbeat)?;
+    let (interval, timeout) = (value(heartbeat, 100)?, value(election, 1000)?);
+    if (interval.saturating_mul(5)..=50_000).contains(&timeout) {
+        return None;
+    }
+    let message = format!(
+        "etcd does not start with an election-timeout of {timeout} and a heartbeat-interval of {interval}; set \
+         election-timeout to at least five times heartbeat-interval, and at most 50000"
+    );
+    Some((index, message))
+}

@@ -48,7 +48,7 @@ fn volumes(
     machine: &Machine,
     component: ArgOwner,
 ) -> Option<Volumes> {
-    if is_patched(machine, component) {
+    if has_patched_container(machine, component) {
         return None;
     }
     match component {
@@ -62,7 +62,7 @@ fn volumes(
 /// Whether the API server on this machine can write a file at `path`. Without a mount it can, but the file is lost with
 /// the container.
 pub(crate) fn can_write(control_plane: &ControlPlane, machine: &Machine, path: &str) -> bool {
-    is_patched(machine, ArgOwner::ApiServer)
+    has_patched_container(machine, ArgOwner::ApiServer)
         || !apiserver::volumes(control_plane, machine).is_read_only(path)
 }
 
@@ -73,11 +73,12 @@ pub(crate) fn member_sees(
     machine: &Machine,
     path: &str,
 ) -> bool {
-    is_patched(machine, ArgOwner::Etcd) || etcd::volumes(members, certificates_dir).has(path)
+    has_patched_container(machine, ArgOwner::Etcd)
+        || etcd::volumes(members, certificates_dir).has(path)
 }
 
-/// Whether patches may change the component's arguments or mounts. These are then checked once the patches are applied.
-fn is_patched(machine: &Machine, component: ArgOwner) -> bool {
+/// Whether patches may change the component's arguments, probes or mounts. These are then checked once the patches are applied.
+pub(crate) fn has_patched_container(machine: &Machine, component: ArgOwner) -> bool {
     let patches = machine.patches.iter();
     let mut own = patches.filter(|patch| patch.target == component.patch_target());
     own.any(|patch| {

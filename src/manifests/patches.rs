@@ -1,10 +1,11 @@
 //! Patches, applied as kubeadm applies them: last, and in order.
 //!
 //! `strategic` merges. `pod_spec`, `validation` and `command_line` check that the patched pod runs.
-//! `static_pod` and `addon` refuse changes that patches must not make.
+//! `static_pod`, `extra_args_only` and `addon` refuse changes that patches must not make.
 
 mod addon;
 mod command_line;
+mod extra_args_only;
 mod pod_spec;
 mod quantity;
 mod static_pod;

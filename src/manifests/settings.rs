@@ -39,12 +39,14 @@ enum Form {
 /// Flags of the kubelet, each with the field that it overrides. Only those that a rule reads.
 #[rustfmt::skip]
 const FLAGS: &[(&str, &str, Form)] = &[
+    ("address", "address", Form::Text),
     ("authorization-mode", "authorization.mode", Form::Text),
     ("cgroup-root", "cgroupRoot", Form::Text),
     ("cgroups-per-qos", "cgroupsPerQOS", Form::Bool),
     ("container-log-max-files", "containerLogMaxFiles", Form::Number),
     ("cpu-cfs-quota-period", "cpuCFSQuotaPeriod", Form::Text),
     ("cpu-manager-policy", "cpuManagerPolicy", Form::Text),
+    ("enable-server", "enableServer", Form::Bool),
     ("enforce-node-allocatable", "enforceNodeAllocatable", Form::List),
     ("event-burst", "eventBurst", Form::Number),
     ("event-qps", "eventRecordQPS", Form::Number),
@@ -53,6 +55,7 @@ const FLAGS: &[(&str, &str, Form)] = &[
     ("eviction-soft", "evictionSoft", Form::Pairs('<')),
     ("eviction-soft-grace-period", "evictionSoftGracePeriod", Form::Pairs('=')),
     ("hairpin-mode", "hairpinMode", Form::Text),
+    ("healthz-bind-address", "healthzBindAddress", Form::Text),
     ("healthz-port", "healthzPort", Form::Number),
     ("image-gc-high-threshold", "imageGCHighThresholdPercent", Form::Number),
     ("image-gc-low-threshold", "imageGCLowThresholdPercent", Form::Number),

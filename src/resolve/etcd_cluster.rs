@@ -6,7 +6,7 @@ use kube::ResourceExt;
 
 use crate::crd::{self, Arg, CaKeysOnNodes, EtcdClusterSpec, EtcdSource, RolloutStrategy};
 use crate::domain::{EtcdCluster, Machine, Problem, Rollout, show};
-use crate::manifests::{ArgOwner, parse_go_bool};
+use crate::manifests::{ArgOwner, etcd_machine_clash, parse_go_bool};
 use crate::objects::ledger;
 use crate::resolve::fields;
 use crate::resolve::fields::{Checker, ContentRef, Inherited, ReferencedData, content_references};
@@ -33,6 +33,12 @@ pub fn resolve(
         let (members, folder) = (&found.members, &found.certificates_dir);
         let args = (ArgOwner::Etcd, &members.extra_args[..]);
         fields::listening(&mut checker, "spec", args, machines.clone(), false);
+        if let Some((path, fault)) = machines
+            .clone()
+            .find_map(|one| etcd_machine_clash(found, one))
+        {
+            checker.invalid(path, fault);
+        }
         fields::named_files_of_members(&mut checker, "spec", members, folder, machines);
         fields::apart_from_data(&mut checker, folder, members);
         knows_users(&mut checker, &members.extra_args);

@@ -13,7 +13,7 @@ pub use workers::is_control_plane;
 
 use crate::crd;
 use crate::domain::{self, ControlPlane, Problem, show};
-use crate::manifests::{ArgOwner, parse_go_bool, unpatched_faults};
+use crate::manifests::{ArgOwner, parse_go_bool, unpatched_faults, worker_clash};
 use crate::objects::names;
 use crate::resolve::fields::{Checker, ContentRef, ReferencedData, content_references};
 use crate::resolve::{control_plane, fields};
@@ -63,6 +63,12 @@ fn check_kubelets(checker: &mut Checker, pool: &domain::NodePool) {
     };
     for fault in unpatched_faults(&pool.cluster, workers) {
         checker.invalid(format!("spec{}", fault.part), fault.to_string());
+    }
+    if let Some((path, fault)) = workers
+        .iter()
+        .find_map(|one| worker_clash(&pool.cluster, one))
+    {
+        checker.invalid(path, fault);
     }
 }
 

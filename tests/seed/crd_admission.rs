@@ -3,6 +3,7 @@
 
 mod bad_values;
 mod cases;
+mod patched_objects;
 mod static_pods;
 
 use std::io::Write as _;
@@ -49,6 +50,7 @@ async fn the_api_server_takes_the_crds_and_keeps_their_rules() -> Result<()> {
     ensure!(failures.is_empty(), "{}", failures.join("\n"));
     bad_values::are_refused(&client).await?;
     static_pods::are_valid(&client).await?;
+    patched_objects::are_valid(&client).await?;
     kubectl_shows_columns(&seed, &client).await?;
     kubectl_refuses_before_anything_is_stored(&seed)?;
     examples_are_accepted(&seed)?;

@@ -56,17 +56,20 @@ pub fn hardened_from_the_start() -> Rule {
 /// so users must be able to remove it.
 pub fn one_way_etcd_prefix() -> Rule {
     let path = "apiServer.extraArgs";
-    let prefixes = |who: &str| {
-        format!(
-            "{who}.{path}.map(a, a.name in ['etcd-prefix', 'etcd_prefix'] && a.value != '/registry', a.value)"
-        )
+    let is_prefix = "a.name in ['etcd-prefix', 'etcd_prefix']";
+    // Which of several entries counts depends on the release, so the whole list stays, with those that name the default.
+    let prefixes = |who: &str| format!("{who}.{path}.map(a, {is_prefix}, a.value)");
+    let has_other = |who: &str| {
+        let has = given(who, path);
+        format!("{has} && {who}.{path}.exists(a, {is_prefix} && a.value != '/registry')")
     };
     let (has, had) = (given("self", path), given("oldSelf", path));
     let (new, old) = (prefixes("self"), prefixes("oldSelf"));
+    let (is_other, was_other) = (has_other("self"), has_other("oldSelf"));
     let shared = given("self", "etcd.clusterRef");
     rule(
         format!(
-            "({shared}) || ({has} ? ({had} ? {new} == {old} : {new}.size() == 0) : !({had}) || {old}.size() == 0)"
+            "({shared}) || !(({is_other}) || ({was_other})) || ({has} && {had} && {new} == {old})"
         ),
         "etcd-prefix in apiServer.extraArgs cannot be changed once the object exists, because API servers would find an empty \
          cluster; restore the old value, or create a new object",

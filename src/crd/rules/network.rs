@@ -62,27 +62,21 @@ pub fn service_cidr_size() -> Rule {
 }
 
 /// The default of `serviceCIDRs` is written out, because CEL's cost estimate cannot see the size of
-/// a value behind `orValue` or a conditional. An IPv6 range of pods may contain that of services, as in `resolve`.
+/// a value behind `orValue` or a conditional. A larger range of pods may contain that of services, as in `resolve`.
 pub fn ranges_apart() -> Rule {
-    let apart = |range: &str| {
-        format!(
-            "(p.contains(':') || !cidr(p).containsCIDR(cidr({range}))) && !cidr({range}).containsCIDR(cidr(p))"
-        )
-    };
+    let apart = |range: &str| format!("!cidr({range}).containsCIDR(cidr(p))");
     rule(
         format!(
             "!has(self.podCIDRs) || self.podCIDRs.all(p, !isCIDR(p) || (has(self.serviceCIDRs) ? self.serviceCIDRs.all(s, !isCIDR(s) || ({})) : ({})))",
             apart("s"),
             apart("'10.96.0.0/12'")
         ),
-        "podCIDRs and serviceCIDRs (default 10.96.0.0/12) must not overlap; use separate ranges",
+        "podCIDRs must not lie inside serviceCIDRs (default 10.96.0.0/12); use separate ranges",
     )
 }
 
-pub fn machines_outside_ranges() -> Rule {
-    let outside = |range: &str| {
-        format!("self.machines.all(m, !isIP(m.address) || !cidr({range}).containsIP(m.address))")
-    };
+/// Applies `outside`, which is an expression about one range, to every range of pods and services.
+fn outside_ranges(outside: impl Fn(&str) -> String) -> String {
     let given = |field: &str| format!("has(self.network) && has(self.network.{field})");
     let all = |field: &str| {
         format!(
@@ -90,16 +84,35 @@ pub fn machines_outside_ranges() -> Rule {
             outside("c")
         )
     };
+    format!(
+        "(!({}) || {}) && ({} ? {} : {})",
+        given("podCIDRs"),
+        all("podCIDRs"),
+        given("serviceCIDRs"),
+        all("serviceCIDRs"),
+        outside("'10.96.0.0/12'"),
+    )
+}
+
+pub fn machines_outside_ranges() -> Rule {
+    let outside = |range: &str| {
+        format!("self.machines.all(m, !isIP(m.address) || !cidr({range}).containsIP(m.address))")
+    };
+    rule(
+        outside_ranges(outside),
+        "machines: address must lie outside network.podCIDRs and network.serviceCIDRs (default 10.96.0.0/12); use separate ranges",
+    )
+}
+
+/// The endpoint and the ranges cannot be changed later, so an object with this mistake could only be deleted.
+pub fn endpoint_outside_ranges() -> Rule {
+    let outside = |range: &str| format!("!cidr({range}).containsIP(self.endpoint.host)");
     rule(
         format!(
-            "(!({}) || {}) && ({} ? {} : {})",
-            given("podCIDRs"),
-            all("podCIDRs"),
-            given("serviceCIDRs"),
-            all("serviceCIDRs"),
-            outside("'10.96.0.0/12'"),
+            "!has(self.endpoint) || !isIP(self.endpoint.host) || ({})",
+            outside_ranges(outside)
         ),
-        "machines: address must lie outside network.podCIDRs and network.serviceCIDRs (default 10.96.0.0/12); use separate ranges",
+        "endpoint.host must lie outside network.podCIDRs and network.serviceCIDRs (default 10.96.0.0/12); use separate ranges",
     )
 }
 

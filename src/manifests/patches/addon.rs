@@ -65,7 +65,7 @@ fn with_patches<T: Serialize + DeserializeOwned>(
         }
         can_be_applied(spec)?;
         let mut value = serde_json::to_value(&after).map_err(|error| error.to_string())?;
-        validate(&value["spec"]["template"]).map_err(|fault| format!("spec.template.{fault}"))?;
+        validate(&value)?;
         // Go omits these zeros, too.
         if let Some(fields) = value["spec"].as_object_mut() {
             fields.retain(|field, value| {
@@ -80,11 +80,16 @@ fn with_patches<T: Serialize + DeserializeOwned>(
 /// Checks for duplicates in lists that server-side apply merges by key. It refuses them, but `create`, which kubeadm
 /// uses, does not.
 fn can_be_applied(spec: &PodSpec) -> Result<(), String> {
-    for container in &spec.containers {
+    let aliases = spec.host_aliases.iter().flatten();
+    distinct("in hostAliases, ip", aliases.map(|alias| &*alias.ip))?;
+    let secrets = spec.image_pull_secrets.iter().flatten();
+    distinct("in imagePullSecrets, name", secrets.map(|one| &*one.name))?;
+    let containers = spec.containers.iter();
+    for container in containers.chain(spec.init_containers.iter().flatten()) {
         let what = format!("in container {}", show(&container.name));
         let ports = container.ports.iter().flatten();
         let ports = ports.map(|port| {
-            let protocol = port.protocol.as_deref().unwrap_or_default();
+            let protocol = port.protocol.as_deref().unwrap_or("TCP");
             format!("{}/{protocol}", port.container_port)
         });
         let ports: Vec<String> = ports.collect();

@@ -1,29 +1,40 @@
 //! Checks the patched command line of a component as a whole, and against the probes and mounts of its container.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use k8s_openapi::api::core::v1::{Container, Probe};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
+use super::extra_args_only::reserved_change;
 use super::pod_spec::probes;
 use crate::crd::Arg;
-use crate::domain::show;
-use crate::manifests::arg_needs::{read_by, unconfigured_plugin};
+use crate::domain::{Cidr, show};
+use crate::manifests::arg_needs::{election_fault, read_by, unconfigured_plugin};
 use crate::manifests::args::last_value;
 use crate::manifests::forbidden::{ArgOwner, rival_args};
+use crate::manifests::listeners::{Listener, asked_port, listeners, port_twice, serves};
+use crate::manifests::node_masks::node_mask_faults;
 use crate::manifests::volumes::Volumes;
 
-/// Checks that the component starts and answers its probes. `before` is its container without patches.
+/// Checks that the component starts, and answers its probes and clients. `before` is its container without patches.
 pub(super) fn starts(owner: ArgOwner, before: &Container, after: &Container) -> Result<(), String> {
+    let (rendered, args) = (args(owner, before), args(owner, after));
     // The kubelet fills in variables, so their values are not known here.
-    if words(after).any(|word| word.contains("$(")) {
-        return Ok(());
-    }
-    let args = args(owner, after);
-    let fault = rival(owner, &args)
-        .or_else(|| unconfigured_plugin(&args))
-        .or_else(|| file_fault(owner, &args, before, after))
-        .or_else(|| probes(after).find_map(|probe| unanswered(&args, before, after, probe)));
+    let fault = if words(after).any(|word| word.contains("$(")) {
+        None
+    } else {
+        rival(owner, &args)
+            .or_else(|| unconfigured_plugin(&args))
+            .or_else(|| file_fault(owner, &args, before, after))
+            .or_else(|| probes(after).find_map(|probe| unanswered(&args, before, after, probe)))
+            .or_else(|| match owner {
+                ArgOwner::ApiServer => bound_elsewhere(&args),
+                ArgOwner::ControllerManager => node_masks(&args),
+                ArgOwner::Etcd => member_fault(&rendered, &args),
+                ArgOwner::Scheduler | ArgOwner::Kubelet => None,
+            })
+    };
+    let fault = fault.or_else(|| reserved_change(owner, &rendered, &args));
     fault.map_or(Ok(()), Err)
 }
 
@@ -72,6 +83,54 @@ fn rival(owner: ArgOwner, args: &[Arg]) -> Option<String> {
     let all = [args, &[no_plugins]].concat();
     let (index, why) = rival_args(owner, &all).into_iter().next()?;
     Some(format!("{} {why}", show(&all[index].name)))
+}
+
+/// An API server that does not listen at the address of its machine, where Seedbed and Service `kubernetes` ask it.
+fn bound_elsewhere(args: &[Arg]) -> Option<String> {
+    let address = |name: &str| last_value(args, name)?.parse::<IpAddr>().ok();
+    let (only, own) = (address("bind-address")?, address("advertise-address")?);
+    (!only.is_unspecified() && only != own)
+        .then(|| format!("bind-address is {only}, but the API server is asked at {own}; remove it"))
+}
+
+fn node_masks(args: &[Arg]) -> Option<String> {
+    // Without this flag, nodes get no ranges.
+    last_value(args, "allocate-node-cidrs")?;
+    let texts = last_value(args, "cluster-cidr")?.split(',');
+    let ranges: Vec<Cidr> = texts.filter_map(|text| text.parse().ok()).collect();
+    let (_, fault) = node_mask_faults(args, &ranges).into_iter().next()?;
+    Some(fault)
+}
+
+/// Why an etcd member does not start, or is not reached.
+fn member_fault(rendered: &[Arg], args: &[Arg]) -> Option<String> {
+    if let Some((_, fault)) = election_fault(args) {
+        return Some(fault);
+    }
+    let own = Listener::of(last_value(rendered, "initial-advertise-peer-urls")?)?.address;
+    let loopback: IpAddr = match own {
+        IpAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
+        IpAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
+    };
+    let lists: [(&str, &[IpAddr]); 3] = [
+        ("listen-client-urls", &[own, loopback]),
+        ("listen-peer-urls", &[own]),
+        ("listen-metrics-urls", &[]),
+    ];
+    lists.into_iter().find_map(|(list, asked)| {
+        let places = |args: &[Arg]| listeners(last_value(args, list).unwrap_or_default());
+        let (old, new) = (places(rendered), places(args));
+        if let Some(fault) = port_twice(&new, "etcd") {
+            return Some(format!("{list} {fault}"));
+        }
+        let port = asked_port(list)?;
+        let mut asked = asked.iter().copied();
+        let lost = asked.find(|at| serves(&old, *at, port) && !serves(&new, *at, port))?;
+        let lost = SocketAddr::new(lost, port);
+        Some(format!(
+            "{list} lacks https://{lost}, where etcd is asked; add it"
+        ))
+    })
 }
 
 /// A file that the component cannot read, or a log that it cannot write.
@@ -134,7 +193,9 @@ fn unanswered(
         let at = url
             .split_once("://")
             .and_then(|(_, at)| at.parse::<SocketAddr>().ok());
-        at.is_none_or(|at| i32::from(at.port()) == port && answers(at.ip()))
+        // With TLS, etcd demands a client certificate, and the kubelet has none.
+        !url.starts_with("https://")
+            && at.is_none_or(|at| i32::from(at.port()) == port && answers(at.ip()))
     };
     let (flag, is_answered) = match last_value(args, "bind-address") {
         Some(address) => ("bind-address", answers(address.parse().ok()?)),
@@ -153,8 +214,13 @@ fn unanswered(
         }
     };
     let value = last_value(args, flag).filter(|_| !is_answered)?;
+    let how = if value.contains("https://") {
+        "without TLS"
+    } else {
+        "too"
+    };
     Some(format!(
-        "{flag} is {}, but the kubelet probes port {port} of {}; listen there, too, or patch httpGet of the probes",
+        "{flag} is {}, but the kubelet probes port {port} of {}; listen there, {how}, or patch httpGet of the probes",
         show(value),
         host.unwrap_or("the machine's address")
     ))

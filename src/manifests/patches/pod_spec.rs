@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use k8s_openapi::api::core::v1::{Container, PodSpec, Probe, ResourceRequirements};
+use k8s_openapi::api::core::v1::{Container, PodSpec, Probe, ResourceRequirements, Volume};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde::Serialize;
@@ -13,7 +13,7 @@ use crate::domain::show;
 use crate::manifests::env_source_faults;
 
 /// The fields of a probe that say how to probe.
-pub(super) const HANDLERS: [&str; 4] = ["exec", "grpc", "httpGet", "tcpSocket"];
+const HANDLERS: [&str; 4] = ["exec", "grpc", "httpGet", "tcpSocket"];
 
 /// Checks for what patches can break: the component's container, names that are missing or not unique, and alternatives
 /// that were merged together.
@@ -216,10 +216,30 @@ pub(super) fn normalize(spec: &mut PodSpec) -> Result<(), String> {
                 quantity("sizeLimit", limit)?;
             }
         }
+        divisors(volume)?;
     }
     let containers = spec.containers.iter_mut();
     for container in containers.chain(spec.init_containers.iter_mut().flatten()) {
         normalize_container(container)?;
+    }
+    Ok(())
+}
+
+fn divisors(volume: &mut Volume) -> Result<(), String> {
+    let sources = volume.projected.iter_mut().flat_map(|all| &mut all.sources);
+    let projected = sources
+        .flatten()
+        .filter_map(|one| one.downward_api.as_mut());
+    let own = volume
+        .downward_api
+        .iter_mut()
+        .flat_map(|all| &mut all.items);
+    let lists = own.chain(projected.flat_map(|all| &mut all.items));
+    for file in lists.flatten() {
+        let field = file.resource_field_ref.as_mut();
+        if let Some(divisor) = field.and_then(|field| field.divisor.as_mut()) {
+            quantity("divisor", divisor)?;
+        }
     }
     Ok(())
 }

@@ -134,9 +134,18 @@ fn known(
     after: &Container,
 ) -> Result<(), String> {
     let rendered: Vec<&String> = words(before).collect();
-    let new = words(after).filter(|word| word.starts_with('-') && !rendered.contains(word));
-    for word in new {
-        let faults = in_every_release(minor.as_slice(), |minor| word_faults(owner, minor, word));
+    let mut all = words(after).peekable();
+    while let Some(word) = all.next() {
+        if !word.starts_with('-') || rendered.contains(&word) {
+            continue;
+        }
+        // The value may be the next word. That of a variable is not known here.
+        let is_value = |next: &&String| !next.starts_with('-') && !next.contains("$(");
+        let flag = match all.next_if(is_value) {
+            Some(value) if !word.contains('=') => format!("{word}={value}"),
+            _ => word.clone(),
+        };
+        let faults = in_every_release(minor.as_slice(), |minor| word_faults(owner, minor, &flag));
         if let Some(fault) = faults.first() {
             return Err(fault.to_string());
         }

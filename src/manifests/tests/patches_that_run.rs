@@ -1,5 +1,5 @@
-//! Patched pods are valid, and their components start. `tests/seed/crd_admission/static_pods.rs` has a case for each rule of
-//! the API's validation, and asks a real API server.
+//! Patched pods are valid, and their components start. `tests/seed/crd_admission/patched_objects.rs` compares the rules
+//! of the API's validation with a real API server.
 
 use serde_json::json;
 
@@ -178,4 +178,103 @@ fn a_patch_that_mounts_nothing_hides_no_missing_file() {
             "{found}"
         );
     }
+}
+
+#[test]
+fn patched_arguments_follow_the_rules_of_extra_args() {
+    let moved = "args: [--bind-address=127.0.0.1], livenessProbe: null, readinessProbe: null, startupProbe: null";
+    assert_faults(&[
+        (API_SERVER, moved, "the API server is asked at 198.18.0.11"),
+        (API_SERVER, "args: [--v, many]", "\"many\" is not a value"),
+        (API_SERVER, "args: [--v, '2']", ""),
+        ("etcd", "args: [--heartbeat-interval=250]", "five times"),
+        ("etcd", "args: [--heartbeat-interval=200]", ""),
+    ]);
+    for (list, urls, wanted) in [
+        (
+            "client",
+            "https://198.18.0.11:2379",
+            "lacks https://127.0.0.1:2379",
+        ),
+        ("client", "https://0.0.0.0:2379", ""),
+        (
+            "peer",
+            "http://0.0.0.0:2380",
+            "lacks https://198.18.0.11:2380",
+        ),
+        (
+            "metrics",
+            "http://127.0.0.1:2381,http://0.0.0.0:2381",
+            "the same port",
+        ),
+        ("metrics", "https://0.0.0.0:2381", "without TLS"),
+    ] {
+        let fields = format!("args: ['--listen-{list}-urls={urls}']");
+        assert_faults(&[("etcd", fields.as_str(), wanted)]);
+    }
+    let masked = |size: u8| {
+        let fields = format!("args: [--node-cidr-mask-size={size}]");
+        let mut spec = patching("kube-controller-manager", &fields);
+        spec["network"] = json!({"podCIDRs": ["10.244.0.0/16"]});
+        fault(&spec)
+    };
+    assert!(masked(15).contains("cannot be cut into ranges of /15"));
+    assert_eq!(masked(25), "");
+}
+
+#[test]
+fn changes_that_depend_on_the_rest_of_the_spec_belong_in_extra_args() {
+    let fix = "make this change in extraArgs";
+    for (target, flag) in [
+        (API_SERVER, "client-ca-file=/etc/kubernetes/pki/own.crt"),
+        (API_SERVER, "client_ca_file="),
+        (
+            API_SERVER,
+            "kubelet-certificate-authority=/etc/kubernetes/pki/ca.crt",
+        ),
+        (API_SERVER, "allow-privileged=false"),
+        (API_SERVER, "enable-bootstrap-token-auth=false"),
+        ("kube-controller-manager", "leader-elect=false"),
+        ("kube-scheduler", "leader-elect=0"),
+        ("etcd", "client-cert-auth=false"),
+    ] {
+        let fields = format!("args: ['--{flag}']");
+        assert_faults(&[(target, fields.as_str(), fix)]);
+    }
+    assert_faults(&[("kube-scheduler", "args: [--leader-elect]", "")]);
+
+    let keys = "args: [--encryption-provider-config=/etc/kubernetes/pki/keys.yaml]";
+    let mut encrypting = patching(API_SERVER, keys);
+    // Profile Standard has no keys to lose.
+    assert_eq!(fault(&encrypting), "");
+    encrypting["profile"] = json!("Hardened");
+    assert!(fault(&encrypting).contains(fix));
+
+    let key = "args: [--cluster-signing-key-file=/etc/kubernetes/pki/ca.key]";
+    let mut signing = patching("kube-controller-manager", key);
+    signing["certificates"] = json!({"caKeysOnNodes": "None"});
+    assert!(fault(&signing).contains(fix));
+}
+
+#[test]
+fn a_patch_drops_no_admission_plugin_unless_it_disables_it() {
+    let object: crate::crd::ControlPlane =
+        minimal::control_plane(json!({"spec": {"profile": "Kubeadm"}}));
+    let plain = resolve(&object, &Inputs::default()).unwrap().control_plane;
+    let words = command(&plain, API_SERVER);
+    let mut words = words.iter();
+    let index = words.position(|word| word.starts_with("--enable-admission-plugins="));
+    let path = format!("/spec/containers/0/command/{}", index.unwrap());
+    let replacing = |flag: &str| {
+        let patch = format!("[{{op: replace, path: {path}, value: '--{flag}'}}]");
+        let patch = json!({"target": API_SERVER, "type": "JSON", "patch": patch});
+        fault(&json!({"profile": "Kubeadm", "patches": [patch]}))
+    };
+    let found = replacing("enable-admission-plugins=AlwaysPullImages");
+    assert!(found.contains("loses \"NodeRestriction\""), "{found}");
+    assert_eq!(
+        replacing("enable-admission-plugins=AlwaysPullImages,NodeRestriction"),
+        ""
+    );
+    assert_eq!(replacing("disable-admission-plugins=NodeRestriction"), "");
 }

@@ -1,9 +1,13 @@
 //! Checks arguments and volumes of static pods against the rest of the control plane.
 
 mod api_server;
+#[cfg(test)]
+mod port_tests;
 
 use crate::domain::{CaKeyPlacement, Component, ControlPlane, show};
-use crate::manifests::{ArgOwner, CA_CERTIFICATES, missing_file, parse_go_bool, sees};
+use crate::manifests::{
+    ArgOwner, CA_CERTIFICATES, control_plane_clash, missing_file, parse_go_bool, sees,
+};
 use crate::resolve::fields;
 use crate::resolve::fields::Checker;
 
@@ -106,7 +110,7 @@ fn files(checker: &mut Checker, control_plane: &ControlPlane) {
     }
 }
 
-/// Checks that all other components can listen where they are told to.
+/// Checks that all other components can listen where they are told to, and that no port is taken twice.
 fn listening(checker: &mut Checker, control_plane: &ControlPlane) {
     let manager = &control_plane.controller_manager.extra_args;
     let mut all = vec![
@@ -126,6 +130,10 @@ fn listening(checker: &mut Checker, control_plane: &ControlPlane) {
     for (path, owner, args) in all {
         let machines = control_plane.machines.iter().chain(&control_plane.spares);
         fields::listening(checker, path, (owner, args), machines, true);
+    }
+    let mut machines = control_plane.machines.iter().chain(&control_plane.spares);
+    if let Some((path, fault)) = machines.find_map(|one| control_plane_clash(control_plane, one)) {
+        checker.invalid(path, fault);
     }
 }
 

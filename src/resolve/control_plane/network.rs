@@ -46,8 +46,8 @@ pub fn network(
         let path = format!("{PODS}[{index}]");
         let most_bits = if range.is_ipv6() { 128 } else { 24 };
         size(checker, &path, range, most_bits);
-        // kubeadm's guide to dual stack has IPv6 services inside the pods' range. The controller manager gives no Node that part.
-        let is_inside = |other: &Cidr| range.is_ipv6() && other.host_bits() < range.host_bits();
+        // Services may lie inside the pods' range: the controller manager gives no Node that part.
+        let is_inside = |other: &Cidr| other.host_bits() < range.host_bits();
         let mut overlapping = service_cidrs.iter().filter(|other| other.overlaps(range));
         if let Some(other) = overlapping.find(|other| !is_inside(other)) {
             let message = format!("{range} overlaps serviceCIDRs ({other}); use separate ranges");

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::crd::{Arg, EtcdSource, NodeLoss};
 use crate::domain::{EtcdMembers, is_below};
-use crate::manifests::ArgOwner;
+use crate::manifests::{ArgOwner, election_fault};
 use crate::versions::{etcd_image, etcd_minor};
 
 /// Checks the members' settings below `base`. `tag` is the default tag of the image. Without any tag, there is no result.
@@ -117,26 +117,9 @@ pub fn apart_from_data(checker: &mut Checker, certificates_dir: &str, members: &
     }
 }
 
-/// Refuses an election timeout with which etcd does not start (`Config.Validate`). Both flags are in milliseconds.
+/// Refuses an election timeout with which etcd does not start.
 fn election(checker: &mut Checker, path: &str, args: &[Arg]) {
-    let last = |name: &str| args.iter().rposition(|arg| arg.name == name);
-    let (heartbeat, election) = (last("heartbeat-interval"), last("election-timeout"));
-    let value = |index: Option<usize>, default: u64| match index {
-        None => Some(default),
-        Some(index) => args[index].value.parse().ok(),
-    };
-    let (Some(index), Some(interval), Some(timeout)) = (
-        election.or(heartbeat),
-        value(heartbeat, 100),
-        value(election, 1000),
-    ) else {
-        return;
-    };
-    if !(interval.saturating_mul(5)..=50_000).contains(&timeout) {
-        let message = format!(
-            "etcd does not start with an election-timeout of {timeout} and a heartbeat-interval of {interval}; set \
-             election-timeout to at least five times heartbeat-interval, and at most 50000"
-        );
+    if let Some((index, message)) = election_fault(args) {
         checker.invalid(format!("{path}[{index}]"), message);
     }
 }

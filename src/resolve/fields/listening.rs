@@ -2,12 +2,11 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use http::Uri;
-
 use super::Checker;
-use crate::crd::{Arg, PatchTarget};
+use crate::crd::Arg;
 use crate::domain::{HostPort, Machine, show};
-use crate::manifests::ArgOwner;
+use crate::manifests::listeners::{Listener, asked_port, listeners, port_twice, serves};
+use crate::manifests::{ArgOwner, has_patched_container};
 
 /// Arguments with an address, or with URLs in the case of etcd.
 const LISTENING: [&str; 4] = [
@@ -36,9 +35,9 @@ pub fn listening<'a>(
         checker.invalid(format!("{base}.extraArgs"), fault);
     }
     for arg in LISTENING.into_iter().filter_map(last) {
-        let places: Vec<Place> = arg.value.split(',').filter_map(Place::of).collect();
+        let places = listeners(&arg.value);
         let fault = of_one_machine(&places, program, machines.clone())
-            .or_else(|| twice(&places, program))
+            .or_else(|| port_twice(&places, program))
             .or_else(|| unserved(&arg.name, &places, is_asked_locally, machines.clone()))
             .or_else(|| unprobed(arg, machines.clone()));
         if let Some(fault) = fault {
@@ -47,43 +46,13 @@ pub fn listening<'a>(
     }
 }
 
-/// An address in an argument, and what else its URL says.
-struct Place {
-    address: IpAddr,
-    /// `None`: the argument has only an address, or the port of the scheme.
-    port: Option<u16>,
-    is_https: bool,
-}
-
-impl Place {
-    fn of(text: &str) -> Option<Self> {
-        if let Ok(address) = text.parse() {
-            return Some(Self {
-                address,
-                port: None,
-                is_https: false,
-            });
-        }
-        let url: Uri = text.trim().parse().ok()?;
-        let address: IpAddr = match url.host()?.trim_matches(['[', ']']) {
-            "localhost" => Ipv4Addr::LOCALHOST.into(),
-            host => host.parse().ok()?,
-        };
-        Some(Self {
-            address,
-            port: url.port_u16(),
-            is_https: url.scheme_str() == Some("https"),
-        })
-    }
-}
-
 /// An address that only one of several machines has.
 fn of_one_machine<'a>(
-    places: &[Place],
+    places: &[Listener],
     program: &str,
     machines: impl Iterator<Item = &'a Machine> + Clone,
 ) -> Option<String> {
-    places.iter().find_map(|Place { address, .. }| {
+    places.iter().find_map(|Listener { address, .. }| {
         let own = machines
             .clone()
             .find(|machine| machine.address == *address)?;
@@ -104,7 +73,7 @@ fn one_member<'a>(
     urls: &str,
     mut machines: impl Iterator<Item = &'a Machine> + Clone,
 ) -> Option<String> {
-    let mut addresses = urls.split(',').map(|url| Some(Place::of(url)?.address));
+    let mut addresses = urls.split(',').map(|url| Some(Listener::of(url)?.address));
     let address = addresses.next()??;
     let own = machines
         .clone()
@@ -121,10 +90,7 @@ fn one_member<'a>(
 
 /// A first URL for metrics with TLS. The kubelet probes that one, and has no client certificate. A patch may change the probes.
 fn unprobed<'a>(arg: &Arg, mut machines: impl Iterator<Item = &'a Machine>) -> Option<String> {
-    let is_patched = |machine: &Machine| {
-        let mut patches = machine.patches.iter();
-        patches.any(|patch| patch.target == PatchTarget::Etcd)
-    };
+    let is_patched = |machine: &Machine| has_patched_container(machine, ArgOwner::Etcd);
     let has_tls = arg.name == "listen-metrics-urls" && arg.value.starts_with("https://");
     (has_tls && !machines.all(is_patched)).then(|| {
         let first = arg.value.split(',').next().unwrap_or_default();
@@ -136,43 +102,21 @@ fn unprobed<'a>(arg: &Arg, mut machines: impl Iterator<Item = &'a Machine>) -> O
     })
 }
 
-/// A port that is taken twice: `0.0.0.0` and `::` include every other address.
-fn twice(places: &[Place], program: &str) -> Option<String> {
-    let mut all = places.iter();
-    let all = all.find(|place| place.address.is_unspecified())?;
-    let mut others = places.iter();
-    let other = others.find(|place| place.port == all.port && place.address != all.address)?;
-    Some(format!(
-        "has {} and {} with the same port, so {program} does not start; keep {0} only",
-        all.address, other.address
-    ))
-}
-
 /// A place where an etcd member is asked and does not answer. Others ask it at the address of its machine, and the machine's API
 /// server at loopback if it `is_asked_locally`.
 fn unserved<'a>(
     list: &str,
-    places: &[Place],
+    places: &[Listener],
     is_asked_locally: bool,
     machines: impl Iterator<Item = &'a Machine>,
 ) -> Option<String> {
-    let (port, is_local) = match list {
-        "listen-client-urls" => (2379, is_asked_locally),
-        "listen-peer-urls" => (2380, false),
-        _ => return None,
-    };
-    let is_served = |address: IpAddr| {
-        let mut places = places.iter();
-        places.any(|place| {
-            let is_there = place.address == address || place.address.is_unspecified();
-            is_there && place.is_https && place.port == Some(port)
-        })
-    };
+    let port = asked_port(list)?;
+    let is_local = is_asked_locally && list == "listen-client-urls";
     let mut asked = machines.flat_map(|machine| {
         let local = is_local.then(|| machine.loopback());
         std::iter::once(machine.address).chain(local)
     });
-    let unserved = asked.find(|address| !is_served(*address))?;
+    let unserved = asked.find(|address| !serves(places, *address, port))?;
     let url = |address: IpAddr| {
         let host = address.to_string();
         format!("https://{}", HostPort { host, port })
@@ -263,6 +207,17 @@ mod tests {
     }
 
     #[test]
+    fn metrics_have_a_port_of_their_own() {
+        let with = |urls: &str| problems(&json!({"etcd": args("listen-metrics-urls", urls)}));
+        for urls in ["http://127.0.0.1:2379", "http://0.0.0.0:2380"] {
+            let found = with(urls);
+            let is_named = found.len() == 1 && found[0].contains("but etcd listens at");
+            assert!(is_named, "{found:?}");
+        }
+        assert_eq!(with("http://127.0.0.1:2380"), [""; 0]);
+    }
+
+    #[test]
     fn members_listen_where_they_are_asked() {
         let refused = |name: &str, value: &str, alone: bool| {
             let mut spec = json!({"etcd": args(name, value)});
@@ -270,7 +225,9 @@ mod tests {
                 spec["machines"] = json!([{"name": "cp-1", "address": "198.18.0.11"}]);
                 spec["replicas"] = json!(1);
             }
-            let found = problems(&spec);
+            let mut found = problems(&spec);
+            // Some of them take the port of another list, too.
+            found.retain(|problem| !problem.ends_with("choose a free port"));
             let unserved = found.first().and_then(|text| text.split_once(" lacks "));
             assert_eq!(found.len(), usize::from(unserved.is_some()), "{found:?}");
             unserved.map(|(_, text)| text.to_owned())
@@ -329,7 +286,10 @@ mod tests {
         let found = problems(&json!({"etcd": etcd}));
         let words = "listen-metrics-urls begins with \"https://0.0.0.0:2381\", ";
         assert!(found.len() == 1 && found[0].contains(words), "{found:?}");
-        let patch = json!({"target": "etcd", "patch": "metadata: {labels: {a: b}}"});
+        let label = json!({"target": "etcd", "patch": "metadata: {labels: {a: b}}"});
+        assert_eq!(problems(&json!({"etcd": etcd, "patches": [label]})), found);
+        let probe = "spec: {containers: [{name: etcd, livenessProbe: null}]}";
+        let patch = json!({"target": "etcd", "patch": probe});
         assert_eq!(
             problems(&json!({"etcd": etcd, "patches": [patch]})),
             [""; 0]

@@ -13,6 +13,7 @@ pub fn of(flag: &str) -> Option<&'static [&'static str]> {
         "eviction-minimum-reclaim" => &["memory.available=1Mi"],
         "eviction-soft" | "reserved-cpus" | "system-cgroups" => &[""],
         "eviction-soft-grace-period" => &["memory.available=1m"],
+        "healthz-port" => &["10248", "0"],
         "image-gc-high-threshold" => &["90", "100"],
         "kube-reserved" | "system-reserved" => &["cpu=100m", "cpu=1,memory=1Gi"],
         "memory-manager-policy" => &["None"],

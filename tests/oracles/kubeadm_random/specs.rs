@@ -122,6 +122,7 @@ fn value(owner: ArgOwner, name: &str, kind: &str) -> BoxedStrategy<String> {
         _ if name == "leader-elect" => &["true"],
         // Members are asked at these ports.
         _ if name == "listen-client-urls" => &["https://0.0.0.0:2379", "https://[::]:2379"],
+        _ if name == "listen-client-http-urls" => &["https://0.0.0.0:2398"],
         _ if name == "listen-peer-urls" => &["https://0.0.0.0:2380"],
         // kube-proxy needs privileged pods, and kubelets sign their own certificates.
         _ if name == "allow-privileged" => &["true"],

@@ -257,7 +257,7 @@ pub async fn are_valid(client: &Client) -> Result<()> {
 }
 
 /// The mirror pod that the kubelet would create.
-fn mirrored(manifest: &str) -> Result<Pod> {
+pub fn mirrored(manifest: &str) -> Result<Pod> {
     // Through JSON, like the kubelet: a YAML parser just for pods would take long to compile.
     let object: Value = serde_saphyr::from_str(manifest)?;
     let mut pod: Pod = serde_json::from_value(object)?;

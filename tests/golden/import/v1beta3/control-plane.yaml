@@ -52,6 +52,15 @@ spec:
       mode: ipvs
   coreDNS:
     imageTag: v1.14.2
+  patches:
+  - target: kube-apiserver
+    patch: "spec: {containers: [{name: kube-apiserver, startupProbe: {failureThreshold: 60}}]}"
+  - target: kube-controller-manager
+    patch: "spec: {containers: [{name: kube-controller-manager, startupProbe: {failureThreshold: 60}}]}"
+  - target: kube-scheduler
+    patch: "spec: {containers: [{name: kube-scheduler, startupProbe: {failureThreshold: 60}}]}"
+  - target: etcd
+    patch: "spec: {containers: [{name: etcd, startupProbe: {failureThreshold: 60}}]}"
   certificates:
     keyAlgorithm: RSA-2048
   profile: Kubeadm
