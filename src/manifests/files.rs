@@ -77,9 +77,9 @@ fn etcd_manifest(
     };
     let folder = &control_plane.certificates_dir;
     let order = versions::release(control_plane.version)?.argument_order;
-    let profile = control_plane.profile;
+    let (profile, minor) = (control_plane.profile, Some(control_plane.version.minor));
     let pod = etcd::pod(members, folder, machine, founding, order, profile)?;
-    manifest(&pod, ArgOwner::Etcd, etcd::minor(members), machine).map(Some)
+    manifest(&pod, ArgOwner::Etcd, etcd::minor(members), minor, machine).map(Some)
 }
 
 /// Checks the patches of a spare as [`machine_files`] would. A spare has no certificates until it replaces a machine.
@@ -309,7 +309,7 @@ impl Renderer<'_> {
         ];
         for (component, pod) in pods {
             let minor = Some(control_plane.version.minor);
-            files.push(manifest(&pod, component, minor, self.machine)?);
+            files.push(manifest(&pod, component, minor, minor, self.machine)?);
         }
         Ok(())
     }
@@ -336,16 +336,16 @@ impl Renderer<'_> {
 }
 
 /// The manifest of a component's static pod, with the machine's patches applied. `minor` is the component's minor
-/// release, if known.
+/// release, and `kubernetes` that of the kubelet, if known.
 pub(super) fn manifest(
     pod: &Pod,
     component: ArgOwner,
     minor: Option<u32>,
+    kubernetes: Option<u32>,
     machine: &Machine,
 ) -> Result<NodeFile, ManifestError> {
-    let text = to_manifest(pod, component, minor, &machine.patches)?;
-    let name = component.patch_target().as_str();
-    let path = format!("{STATIC_PODS}/{name}.yaml");
+    let text = to_manifest(pod, component, minor, kubernetes, &machine.patches)?;
+    let path = format!("{STATIC_PODS}/{}.yaml", component.patch_target().as_str());
     Ok(NodeFile::new(path, 0o600, text))
 }
 

@@ -203,16 +203,17 @@ pub fn normal_env(env: &EnvVar) -> EnvVar {
     env
 }
 
-/// The manifest as YAML, with the component's patches applied. `minor` is the component's minor release, if known.
+/// The manifest as YAML, with the component's patches applied. `minor` and `kubernetes` are those of [`patched_pod`].
 pub(super) fn to_manifest(
     pod: &Pod,
     component: ArgOwner,
     minor: Option<u32>,
+    kubernetes: Option<u32>,
     patches: &[Arc<Patch>],
 ) -> Result<String, ManifestError> {
     let target = component.patch_target();
     let text = if patches.iter().any(|patch| patch.target == target) {
-        to_yaml(&patched_pod(pod, component, minor, patches)?)?
+        to_yaml(&patched_pod(pod, component, minor, kubernetes, patches)?)?
     } else {
         to_yaml(pod)?
     };

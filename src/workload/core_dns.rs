@@ -17,6 +17,7 @@ const REPLICAS: &str = "/spec/replicas";
 pub(super) fn objects(control_plane: &ControlPlane) -> Result<Vec<Desired>, BuildError> {
     let deployment = deployment(&versions::image(control_plane, Component::CoreDns)?);
     let patches = &control_plane.core_dns.patches;
+    let minor = control_plane.version.minor;
     let sets_replicas = patches.iter().any(|patch| patch.change.sets(REPLICAS));
     Ok(vec![
         Desired::new(
@@ -54,7 +55,10 @@ pub(super) fn objects(control_plane: &ControlPlane) -> Result<Vec<Desired>, Buil
         },
         Desired {
             live_wins: if sets_replicas { &[] } else { &[REPLICAS] },
-            ..Desired::new(Stage::Addons, patched_deployment(deployment, patches)?)
+            ..Desired::new(
+                Stage::Addons,
+                patched_deployment(deployment, minor, patches)?,
+            )
         },
         Desired::new(Stage::Addons, service(control_plane)?),
     ])

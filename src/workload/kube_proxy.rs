@@ -19,7 +19,8 @@ pub(super) fn objects(control_plane: &ControlPlane) -> Result<Vec<Desired>, Buil
     let image = versions::image(control_plane, Component::KubeProxy)?;
     let config = config_map(control_plane)?;
     let patches = &control_plane.kube_proxy.patches;
-    let mut daemon_set = patched_daemon_set(daemon_set(&image), patches)?;
+    let minor = control_plane.version.minor;
+    let mut daemon_set = patched_daemon_set(daemon_set(&image), minor, patches)?;
     // kube-proxy reads its configuration only at start, and does not notice a changed ConfigMap (kubernetes#132949).
     daemon_set["spec"]["template"]["metadata"]["annotations"][CONFIG_HASH] =
         json!(checksum(&config.object));

@@ -24,18 +24,26 @@ const FIXED: [&str; 5] = [
     "/status",
 ];
 
-/// Deployment `coredns` with its patches applied.
-pub fn patched_deployment(object: Value, patches: &[Arc<Patch>]) -> Result<Value, ManifestError> {
+/// Deployment `coredns` with its patches applied, for this minor release of Kubernetes.
+pub fn patched_deployment(
+    object: Value,
+    minor: u32,
+    patches: &[Arc<Patch>],
+) -> Result<Value, ManifestError> {
     let target = PatchTarget::CoreDnsDeployment;
-    with_patches(object, target, patches, |object: &mut Deployment| {
+    with_patches(object, target, minor, patches, |object: &mut Deployment| {
         &mut object.spec.template
     })
 }
 
-/// DaemonSet `kube-proxy` with its patches applied.
-pub fn patched_daemon_set(object: Value, patches: &[Arc<Patch>]) -> Result<Value, ManifestError> {
+/// DaemonSet `kube-proxy` with its patches applied, for this minor release of Kubernetes.
+pub fn patched_daemon_set(
+    object: Value,
+    minor: u32,
+    patches: &[Arc<Patch>],
+) -> Result<Value, ManifestError> {
     let target = PatchTarget::KubeProxyDaemonSet;
-    with_patches(object, target, patches, |object: &mut DaemonSet| {
+    with_patches(object, target, minor, patches, |object: &mut DaemonSet| {
         &mut object.spec.template
     })
 }
@@ -43,6 +51,7 @@ pub fn patched_daemon_set(object: Value, patches: &[Arc<Patch>]) -> Result<Value
 fn with_patches<T: Serialize + DeserializeOwned>(
     object: Value,
     target: PatchTarget,
+    minor: u32,
     patches: &[Arc<Patch>],
     template: fn(&mut T) -> &mut PodTemplateSpec,
 ) -> Result<Value, ManifestError> {
@@ -65,7 +74,7 @@ fn with_patches<T: Serialize + DeserializeOwned>(
         }
         can_be_applied(spec)?;
         let mut value = serde_json::to_value(&after).map_err(|error| error.to_string())?;
-        validate(&value)?;
+        validate(&value, Some(minor))?;
         // Go omits these zeros, too.
         if let Some(fields) = value["spec"].as_object_mut() {
             fields.retain(|field, value| {
@@ -94,6 +103,14 @@ fn can_be_applied(spec: &PodSpec) -> Result<(), String> {
         });
         let ports: Vec<String> = ports.collect();
         distinct(&format!("{what}, port"), ports.iter().map(String::as_str))?;
+        for rule in container.restart_policy_rules.iter().flatten() {
+            let lists = rule.exit_codes.iter().flat_map(|codes| &codes.values);
+            let codes: Vec<String> = lists.flatten().map(i32::to_string).collect();
+            distinct(
+                &format!("{what}, exit code"),
+                codes.iter().map(String::as_str),
+            )?;
+        }
         let variables = container.env.iter().flatten();
         distinct(
             &format!("{what}, variable"),

@@ -19,8 +19,12 @@ use crate::manifests::volumes::Volumes;
 /// Checks that the component starts, and answers its probes and clients. `before` is its container without patches.
 pub(super) fn starts(owner: ArgOwner, before: &Container, after: &Container) -> Result<(), String> {
     let (rendered, args) = (args(owner, before), args(owner, after));
-    // The kubelet fills in variables, so their values are not known here.
-    let fault = if words(after).any(|word| word.contains("$(")) {
+    // A variable that is no flag's value may turn into any flag, and override the others.
+    let is_any_flag = |word: &String| {
+        let name = word.split('=').next().unwrap_or_default();
+        has_variable(name) && !args.iter().any(|arg| arg.value == *word)
+    };
+    let fault = if words(after).any(is_any_flag) {
         None
     } else {
         rival(owner, &args)
@@ -41,6 +45,17 @@ pub(super) fn starts(owner: ArgOwner, before: &Container, after: &Container) -> 
 /// The command line.
 pub(super) fn words(container: &Container) -> impl Iterator<Item = &String> {
     container.command.iter().chain(&container.args).flatten()
+}
+
+/// Whether the kubelet fills a variable into this text, so that its value is not known here.
+pub(super) fn has_variable(text: &str) -> bool {
+    text.contains("$(")
+}
+
+/// Whether a flag whose name has this start has a variable in its value.
+fn is_unknown(args: &[Arg], start: &str) -> bool {
+    args.iter()
+        .any(|arg| arg.name.starts_with(start) && has_variable(&arg.value))
 }
 
 /// The flags of the command line, without those that an empty value takes back.
@@ -81,7 +96,11 @@ fn rival(owner: ArgOwner, args: &[Arg]) -> Option<String> {
         value: String::new(),
     };
     let all = [args, &[no_plugins]].concat();
-    let (index, why) = rival_args(owner, &all).into_iter().next()?;
+    // A variable may hold the mode that a file of authorization needs.
+    let any_mode = is_unknown(args, "authorization-mode");
+    let (index, why) = rival_args(owner, &all)
+        .into_iter()
+        .find(|(index, _)| !(any_mode && all[*index].name.starts_with("authorization-")))?;
     Some(format!("{} {why}", show(&all[index].name)))
 }
 
@@ -96,6 +115,10 @@ fn bound_elsewhere(args: &[Arg]) -> Option<String> {
 fn node_masks(args: &[Arg]) -> Option<String> {
     // Without this flag, nodes get no ranges.
     last_value(args, "allocate-node-cidrs")?;
+    let read = ["allocate-node-cidrs", "cluster-cidr", "node-cidr-mask-size"];
+    if read.into_iter().any(|start| is_unknown(args, start)) {
+        return None;
+    }
     let texts = last_value(args, "cluster-cidr")?.split(',');
     let ranges: Vec<Cidr> = texts.filter_map(|text| text.parse().ok()).collect();
     let (_, fault) = node_mask_faults(args, &ranges).into_iter().next()?;
@@ -118,6 +141,9 @@ fn member_fault(rendered: &[Arg], args: &[Arg]) -> Option<String> {
         ("listen-metrics-urls", &[]),
     ];
     lists.into_iter().find_map(|(list, asked)| {
+        if is_unknown(args, list) {
+            return None;
+        }
         let places = |args: &[Arg]| listeners(last_value(args, list).unwrap_or_default());
         let (old, new) = (places(rendered), places(args));
         if let Some(fault) = port_twice(&new, "etcd") {
@@ -142,6 +168,7 @@ fn file_fault(
 ) -> Option<String> {
     let (volumes, program) = (Volumes::of(after), owner.program());
     if let Some(log) = last_value(args, "audit-log-path")
+        && !has_variable(log)
         && volumes.is_read_only(log)
     {
         return Some(format!(
@@ -155,7 +182,8 @@ fn file_fault(
     }
     let mut files = args
         .iter()
-        .flat_map(|arg| read_by(arg).map(move |file| (arg, file)));
+        .flat_map(|arg| read_by(arg).map(move |file| (arg, file)))
+        .filter(|(_, file)| !has_variable(file));
     let (arg, file) = files.find(|(arg, file)| !volumes.has(file) && takes_effect(args, arg))?;
     Some(format!(
         "{} names {}, which {program} cannot read, because its pod does not mount it; add a volume and its mount",

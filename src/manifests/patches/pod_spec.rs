@@ -216,6 +216,12 @@ pub(super) fn normalize(spec: &mut PodSpec) -> Result<(), String> {
                 quantity("sizeLimit", limit)?;
             }
         }
+        if let Some(share) = &mut volume.nfs {
+            leave_out_zero(&mut share.read_only);
+        }
+        if let Some(image) = &mut volume.image {
+            leave_out_zero(&mut image.pull_policy);
+        }
         divisors(volume)?;
     }
     let containers = spec.containers.iter_mut();

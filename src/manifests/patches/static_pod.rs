@@ -7,7 +7,7 @@ use std::sync::Arc;
 use k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
 use serde_json::Value;
 
-use super::command_line::{starts, words};
+use super::command_line::{has_variable, starts, words};
 use super::pod_spec::{check, component, normalize};
 use super::validation::validate;
 use super::{patched, stays, typed};
@@ -50,11 +50,13 @@ static KEYS: ForbiddenArg = ForbiddenArg {
 /// Volume with the data of an etcd member.
 const ETCD_DATA: &str = "etcd-data";
 
-/// `pod` as JSON, with its component's patches applied. `minor` is the component's minor release, if known.
+/// `pod` as JSON, with its component's patches applied. `minor` is the component's minor release, and `kubernetes`
+/// that of the kubelet, if known.
 pub(in crate::manifests) fn patched_pod(
     pod: &Pod,
     owner: ArgOwner,
     minor: Option<u32>,
+    kubernetes: Option<u32>,
     patches: &[Arc<Patch>],
 ) -> Result<Value, ManifestError> {
     patched(
@@ -82,7 +84,7 @@ pub(in crate::manifests) fn patched_pod(
             let started = starts(owner, before, after);
             normalize(spec)?;
             let value = serde_json::to_value(&patched).map_err(|error| error.to_string())?;
-            validate(&value)?;
+            validate(&value, kubernetes)?;
             match reference(&value["spec"]) {
                 None => started.map(|()| value),
                 Some(field) => Err(format!(
@@ -139,13 +141,16 @@ fn known(
         if !word.starts_with('-') || rendered.contains(&word) {
             continue;
         }
-        // The value may be the next word. That of a variable is not known here.
-        let is_value = |next: &&String| !next.starts_with('-') && !next.contains("$(");
-        let flag = match all.next_if(is_value) {
+        // The value may be the next word.
+        let whole = match all.next_if(|next| !next.starts_with('-')) {
             Some(value) if !word.contains('=') => format!("{word}={value}"),
             _ => word.clone(),
         };
-        let faults = in_every_release(minor.as_slice(), |minor| word_faults(owner, minor, &flag));
+        let flag = match whole.split_once('=') {
+            Some((name, value)) if has_variable(value) => name,
+            _ => whole.as_str(),
+        };
+        let faults = in_every_release(minor.as_slice(), |minor| word_faults(owner, minor, flag));
         if let Some(fault) = faults.first() {
             return Err(fault.to_string());
         }

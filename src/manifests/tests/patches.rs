@@ -303,7 +303,7 @@ pub fn deployment(changes: Vec<PatchChange>) -> Result<Value, ManifestError> {
         })
     };
     let patches: Vec<_> = changes.into_iter().map(patch).collect();
-    patched_deployment(small_deployment(), &patches)
+    patched_deployment(small_deployment(), 37, &patches)
 }
 
 /// An API server does not store them, so they would seem to be missing at every reconcile.

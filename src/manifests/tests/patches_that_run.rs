@@ -278,3 +278,39 @@ fn a_patch_drops_no_admission_plugin_unless_it_disables_it() {
     );
     assert_eq!(replacing("disable-admission-plugins=NodeRestriction"), "");
 }
+
+#[test]
+fn a_variable_hides_only_the_value_of_its_own_argument() {
+    for (target, words, wanted) in [
+        (API_SERVER, "'--v=$(A)', --bind-address=127.0.0.1", "probes"),
+        (
+            API_SERVER,
+            "--v, '$(A)', --bind-address=127.0.0.1",
+            "probes",
+        ),
+        (API_SERVER, "'--bind-address=$(A)', '--v=$(B)'", ""),
+        (API_SERVER, "'--audit-policy-file=/$(A)/a.yaml'", ""),
+        (API_SERVER, "--bind-address=127.0.0.1, '--v=2', '$(A)'", ""),
+        ("etcd", "'--listen-peer-urls=https://$(A):2380'", ""),
+    ] {
+        let fields = format!("args: [{words}]");
+        assert_faults(&[(target, fields.as_str(), wanted)]);
+    }
+}
+
+#[test]
+fn a_patched_field_needs_a_release_of_kubernetes_that_has_it() {
+    let pod = "spec: {volumes: [{name: a, image: {reference: a}}]}";
+    let addon = format!("spec: {{template: {{{pod}}}}}");
+    for (target, patch) in [
+        (API_SERVER, pod),
+        ("etcd", pod),
+        ("corednsdeployment", addon.as_str()),
+    ] {
+        let patches = json!([{"target": target, "patch": patch}]);
+        let on = |version: &str| fault(&json!({"version": version, "patches": patches}));
+        assert_eq!(on("v1.35.0"), "");
+        let found = on("v1.34.0");
+        assert!(found.contains("needs Kubernetes v1.35,"), "{found}");
+    }
+}

@@ -198,11 +198,12 @@ impl Unpatched {
             target: case.target,
             change: PatchChange::Strategic(case.patch.clone()),
         })];
+        let minor = self.control_plane.version.minor;
         if case.target == COREDNS {
-            return Ok(patched_deployment(self.deployment.clone(), &patches)?.to_string());
+            return Ok(patched_deployment(self.deployment.clone(), minor, &patches)?.to_string());
         }
         if case.target == KUBE_PROXY {
-            return Ok(patched_daemon_set(self.daemon_set.clone(), &patches)?.to_string());
+            return Ok(patched_daemon_set(self.daemon_set.clone(), minor, &patches)?.to_string());
         }
         let mut control_plane = self.control_plane.clone();
         control_plane.machines[0].patches = patches;

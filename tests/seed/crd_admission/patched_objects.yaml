@@ -120,6 +120,29 @@ pods:
         items:
         - {path: a, mode: 256, fieldRef: {fieldPath: "metadata.labels['a']"}}
         - {path: b, resourceFieldRef: {containerName: a, resource: limits.memory, divisor: 1Mi}}
+- spec:
+    securityContext: {seLinuxChangePolicy: MountOption}
+    volumes:
+    - {name: tools, image: {reference: a, pullPolicy: IfNotPresent}}
+    - {name: share, nfs: {server: a.example.net, path: /srv, readOnly: true}}
+- spec:
+    containers:
+    - name: a
+      image: a
+      env: [{name: A, valueFrom: {fileKeyRef: {volumeName: scratch, path: a.env, key: a, optional: true}}}]
+    volumes: [{name: scratch, emptyDir: {medium: Memory}}]
+- spec:
+    containers:
+    - name: a
+      image: a
+      restartPolicy: Never
+      restartPolicyRules: [{action: Restart, exitCodes: {operator: In, values: [42]}}]
+    initContainers:
+    - {name: first, image: a, restartPolicy: OnFailure}
+    - name: beside
+      image: a
+      restartPolicy: Always
+      restartPolicyRules: [{action: RestartAllContainers, exitCodes: {operator: NotIn, values: [0]}}]
 
 # For the templates of both addons.
 templates:
@@ -183,6 +206,25 @@ templates:
         - secret: {name: a, items: [{key: a, path: a}]}
         - downwardAPI: {items: [{path: b, fieldRef: {fieldPath: metadata.name}}]}
         - serviceAccountToken: {path: token, expirationSeconds: 600}
+- spec:
+    volumes:
+    - name: a
+      csi: {driver: csi.example.net, readOnly: true, volumeAttributes: {a: b}, nodePublishSecretRef: {name: a}}
+- spec:
+    volumes:
+    - name: a
+      projected:
+        sources:
+        - clusterTrustBundle: {name: "example.net:signer:roots", path: a.b, optional: true}
+        - clusterTrustBundle: {signerName: example.net/signer, labelSelector: {matchLabels: {a: b}}, path: b}
+        - podCertificate:
+            signerName: example.net/signer
+            keyType: ED25519
+            maxExpirationSeconds: 172800
+            keyPath: key
+            certificateChainPath: chain
+            userAnnotations: {example.net/team: core}
+        - podCertificate: {signerName: example.net/signer, keyType: ECDSAP256, credentialBundlePath: both}
 
 coredns:
 - metadata: {labels: {a: b}, annotations: {a: b}}
@@ -204,6 +246,9 @@ coredns:
       spec:
         hostNetwork: false
         securityContext: {sysctls: [{name: net.ipv4.ip_unprivileged_port_start, value: "53"}]}
+- spec:
+    template:
+      spec: {hostNetwork: false, hostnameOverride: dns.example.net, setHostnameAsFQDN: false}
 
 kube-proxy:
 - spec:

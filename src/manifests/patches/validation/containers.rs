@@ -9,12 +9,12 @@ use super::rule::{
     is_set, text, twice,
 };
 use super::security::CONTAINER_SECURITY;
-use super::texts::{DNS_LABEL, DNS_NAME, is_dns_label};
-use super::volumes::MOUNT;
+use super::texts::{DNS_LABEL, DNS_NAME, NOT_EMPTY, is_dns_label};
+use super::volumes::{MOUNT, PATH, PULL_POLICY};
 use crate::domain::show;
 
-pub(super) const CONTAINER: Rule = Object(FIELDS, &[container, main_container]);
-pub(super) const INIT_CONTAINER: Rule = Object(FIELDS, &[container, init_container]);
+pub(super) const CONTAINER: Rule = Object(FIELDS, &[container, restarts]);
+pub(super) const INIT_CONTAINER: Rule = Object(FIELDS, &[container, restarts, init_container]);
 
 const FIELDS: Fields = &[
     ("args command stdin stdinOnce tty workingDir", Any),
@@ -29,9 +29,8 @@ const FIELDS: Fields = &[
     ("readinessProbe", READINESS_PROBE),
     ("resizePolicy", RESIZE_POLICY),
     ("resources", RESOURCES),
-    // Other policies need a feature gate in 1.34.
-    ("restartPolicy", OneOf("Always")),
-    ("restartPolicyRules", GATED),
+    ("restartPolicy", OneOf("Always OnFailure Never")),
+    ("restartPolicyRules", RESTART_RULE),
     ("securityContext", CONTAINER_SECURITY),
     ("terminationMessagePath", Any),
     ("terminationMessagePolicy", OrEmpty(&MESSAGE_POLICY)),
@@ -40,7 +39,6 @@ const FIELDS: Fields = &[
 ];
 
 const IMAGE: Rule = Text(|image| image.trim() == image, "remove the spaces around it");
-const PULL_POLICY: Rule = OneOf("Always IfNotPresent Never");
 const MESSAGE_POLICY: Rule = OneOf("File FallbackToLogsOnError");
 const RESIZE_POLICY: Rule = Object(
     &[
@@ -51,6 +49,17 @@ const RESIZE_POLICY: Rule = Object(
         ),
     ],
     &[],
+);
+const RESTART_RULE: Rule = Object(
+    &[
+        ("action", Needed(&OneOf("Restart RestartAllContainers"))),
+        ("exitCodes", Needed(&EXIT_CODES)),
+    ],
+    &[],
+);
+const EXIT_CODES: Rule = Object(
+    &[("operator", Needed(&OneOf("In NotIn"))), ("values", Any)],
+    &[exit_codes],
 );
 
 const PORT: Rule = Between(1, 65_535);
@@ -82,12 +91,22 @@ const SOURCE: Rule = Object(
     &[
         ("configMapKeyRef secretKeyRef", KEY_REFERENCE),
         ("fieldRef", Object(&[("apiVersion fieldPath", Any)], &[])),
-        ("fileKeyRef", GATED),
+        ("fileKeyRef", FILE_REFERENCE),
         ("resourceFieldRef", RESOURCE_REFERENCE),
     ],
     &[source],
 );
 const RESOURCE_REFERENCE: Rule = Object(&[("containerName divisor resource", Any)], &[]);
+const FILE_REFERENCE: Rule = Object(
+    &[
+        ("key", Needed(&FILE_KEY)),
+        ("optional", Any),
+        ("path", Needed(&PATH)),
+        ("volumeName", Needed(&DNS_LABEL)),
+    ],
+    &[],
+);
+const FILE_KEY: Rule = Other(|key| NOT_EMPTY.fault(key).or_else(|| VARIABLE_NAME.fault(key)));
 const KEY_REFERENCE: Rule = Object(
     &[
         ("key", Needed(&KEY)),
@@ -169,9 +188,25 @@ fn container(given: &Value) -> Option<String> {
     .or_else(|| twice("a resizePolicy for", resized))
 }
 
-fn main_container(given: &Value) -> Option<String> {
-    let fault = GATED.fault(&given["restartPolicy"])?;
-    Some(format!(".restartPolicy{fault}"))
+fn restarts(given: &Value) -> Option<String> {
+    let rules = elements(&given["restartPolicyRules"]).count();
+    first(&[
+        (
+            rules > 0 && !is_set(&given["restartPolicy"]),
+            " has restartPolicyRules, which need the container's own restartPolicy; add it",
+        ),
+        (
+            rules > 20,
+            " has more than 20 restartPolicyRules; remove some",
+        ),
+    ])
+}
+
+fn exit_codes(given: &Value) -> Option<String> {
+    first(&[(
+        elements(&given["values"]).count() > 255,
+        " has more than 255 values; remove some",
+    )])
 }
 
 fn restarts_to_resize(given: &Value) -> bool {
@@ -225,7 +260,7 @@ fn is_key(key: &str) -> bool {
 fn source(given: &Value) -> Option<String> {
     exactly_one(
         given,
-        "configMapKeyRef fieldRef resourceFieldRef secretKeyRef",
+        "configMapKeyRef fieldRef fileKeyRef resourceFieldRef secretKeyRef",
     )
 }
 
@@ -255,6 +290,21 @@ fn no_grace(given: &Value) -> Option<String> {
         is_set(&given["terminationGracePeriodSeconds"]),
         ".terminationGracePeriodSeconds is set, but this probe ends no container; remove it",
     )])
+}
+
+/// Checks that variables read their files from an `emptyDir`, which a volume with only a name is, too.
+pub(super) fn env_files(spec: &Value) -> Option<String> {
+    let is_empty_dir = |one: &Value| is_set(&one["emptyDir"]) || entries(one).count() == 1;
+    let name = all_containers(spec)
+        .flat_map(|one| elements(&one["env"]))
+        .filter_map(|one| text(&one["valueFrom"]["fileKeyRef"]["volumeName"]))
+        .find(|name| {
+            !elements(&spec["volumes"]).any(|one| one["name"] == *name && is_empty_dir(one))
+        })?;
+    Some(format!(
+        ".volumes has no emptyDir {}, which a fileKeyRef names; add it",
+        show(name)
+    ))
 }
 
 /// Checks the containers against the pod's restart policy and grace period.

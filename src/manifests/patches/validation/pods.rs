@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::containers::{CONTAINER, INIT_CONTAINER, host_ports, lifetimes};
+use super::containers::{CONTAINER, INIT_CONTAINER, env_files, host_ports, lifetimes};
 use super::metadata::{LABELS, METADATA, pod_annotations};
 use super::resources::{RESOURCES, pod_resources};
 use super::rule::Rule::{self, Any, Between, Fixed, Needed, Object, OneOf, OrEmpty, Text};
@@ -34,10 +34,11 @@ const SPEC: Rule = Object(
         ("dnsConfig", DNS_CONFIG),
         ("dnsPolicy", OrEmpty(&DNS_POLICY)),
         ("ephemeralContainers overhead resourceClaims", NEEDLESS),
-        ("evictionResponders hostnameOverride", GATED),
+        ("evictionResponders", GATED),
         ("hostAliases", HOST_ALIAS),
         ("hostIPC hostNetwork hostPID hostUsers", Any),
         ("hostname subdomain", OrEmpty(&DNS_LABEL)),
+        ("hostnameOverride", DNS_NAME),
         ("imagePullSecrets", Object(&[("name", Any)], &[])),
         ("initContainers", INIT_CONTAINER),
         ("nodeName priorityClassName", OrEmpty(&DNS_NAME)),
@@ -59,6 +60,8 @@ const SPEC: Rule = Object(
         ("volumes", VOLUME),
     ],
     &[
+        env_files,
+        host_name,
         host_ports,
         lifetimes,
         name_servers,
@@ -102,6 +105,20 @@ fn resolver_limits(config: &Value) -> Option<String> {
         (
             searches.len() > 32 || searches.join(" ").len() > 2048,
             " has more than 32 searches, or more than 2048 characters in them; remove some",
+        ),
+    ])
+}
+
+fn host_name(spec: &Value) -> Option<String> {
+    let name = text(&spec["hostnameOverride"])?;
+    first(&[
+        (
+            name.len() > 64,
+            ".hostnameOverride has more than 64 characters; shorten it",
+        ),
+        (
+            spec["hostNetwork"] == true || spec["setHostnameAsFQDN"] == true,
+            ".hostnameOverride is set, which hostNetwork and setHostnameAsFQDN rule out; remove it",
         ),
     ])
 }

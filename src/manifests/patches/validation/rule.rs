@@ -39,7 +39,8 @@ pub(super) enum Rule {
     Object(Fields, &'static [Check]),
 }
 
-pub(super) const GATED: Rule = Refused("a supported release takes it only with a feature gate");
+pub(super) const GATED: Rule =
+    Refused("its feature gate is off by default in every supported release");
 pub(super) const NEEDLESS: Rule = Refused("Seedbed does not support it in these pods");
 pub(super) const NOT_NEGATIVE: Rule = Between(0, 2_147_483_647);
 pub(super) const POSITIVE: Rule = Between(1, 2_147_483_647);

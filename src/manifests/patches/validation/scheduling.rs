@@ -96,7 +96,7 @@ const PODS: Rule = Object(
     ],
     &[label_keys],
 );
-const SELECTOR: Rule = Object(
+pub(super) const SELECTOR: Rule = Object(
     &[("matchExpressions", EXPRESSION), ("matchLabels", LABELS)],
     &[],
 );

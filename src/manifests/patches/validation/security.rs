@@ -13,8 +13,7 @@ pub(super) const POD_SECURITY: Rule = Object(
         ("fsGroup runAsGroup runAsUser", NOT_NEGATIVE),
         ("fsGroupChangePolicy", OneOf("Always OnRootMismatch")),
         ("runAsNonRoot", Any),
-        // MountOption needs a feature gate before 1.37, and is the default with it.
-        ("seLinuxChangePolicy", OneOf("Recursive")),
+        ("seLinuxChangePolicy", OneOf("Recursive MountOption")),
         ("seLinuxOptions", SE_LINUX),
         ("seccompProfile", SECCOMP),
         ("supplementalGroups", NOT_NEGATIVE),
