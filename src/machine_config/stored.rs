@@ -10,8 +10,9 @@ use libdeflater::{CompressionLvl, Compressor};
 /// much (32 KiB), except EC2.
 pub const PLAIN_LIMIT_BYTES: usize = 32_768;
 
-/// Size in bytes that every platform takes, with room for what a provider adds. The lowest limit is EC2's, 16 KiB.
-const SMALL_BYTES: usize = 14_336;
+/// Sizes in bytes that are worth reaching whatever the budget is: the lowest limit of any platform, EC2's, with and without
+/// room for what a provider adds.
+const GOOD_SIZES: [usize; 2] = [14_336, 16_384];
 
 /// Header of a MIME message with one part. cloud-init decodes and decompresses the part, then recognizes it by its first
 /// line.
@@ -23,9 +24,9 @@ const COMPRESSED_HEADER: &str = "MIME-Version: 1.0\n\
 /// cloud-init's parser takes either.
 const LINE: usize = 996;
 
-/// The compression levels to try before the best one, which saves another 4 %, but takes ten times as long as everything else
-/// in rendering. Level 1 takes half the time of level 4, and is enough for a machine without an agent and own files.
-const QUICK_LEVELS: [i32; 2] = [1, 4];
+/// The compression levels to try before the best one, each with how much smaller a machine config can still get, in
+/// thousandths. Level 1 is enough for a machine without an agent; level 10 takes 20 times as long, and the best one 60 times.
+const LEVELS: [(i32, usize); 4] = [(1, 140), (6, 45), (9, 28), (10, 8)];
 
 /// The text to store, or its size in bytes if that is over the budget.
 pub(super) type Stored = Result<String, usize>;
@@ -47,10 +48,11 @@ pub(super) fn stored(
     if document.len() <= plain_limit && !only_compressed {
         return Ok(document);
     }
-    for level in QUICK_LEVELS {
-        let quickly = compressed(&document, CompressionLvl::new(level).unwrap_or_default());
-        if quickly.len() <= budget_bytes.min(SMALL_BYTES) {
-            return Ok(quickly);
+    for (level, left) in LEVELS {
+        let text = compressed(&document, CompressionLvl::new(level).unwrap_or_default());
+        let in_reach = text.len() - text.len() * left / 1000..text.len();
+        if text.len() <= budget_bytes && !GOOD_SIZES.iter().any(|size| in_reach.contains(size)) {
+            return Ok(text);
         }
     }
     let tightly = compressed(&document, CompressionLvl::best());

@@ -47,7 +47,7 @@ pub struct Certificate {
     subject: Vec<u8>,
     issuer: Vec<u8>,
     /// The public key, as encoded in the certificate.
-    public_key: Vec<u8>,
+    pub(super) public_key: Vec<u8>,
     der: CertificateDer<'static>,
 }
 

@@ -156,6 +156,19 @@ impl PkiState {
         }
     }
 
+    /// The sound leaves of machines, which [`read_back`](Self::read_back) need not check again.
+    pub fn checked_leaves(&self) -> Vec<FreshLeaf> {
+        let leaves = self.leaves.values().flat_map(BTreeMap::values).flatten();
+        let checked = leaves.filter_map(|leaf| {
+            let ca = self.cas.get(leaf.signers.first()?)?.as_ref().ok()?;
+            Some(FreshLeaf {
+                pair: leaf.pair.clone(),
+                ca_key: ca.certificate.public_key.clone(),
+            })
+        });
+        checked.collect()
+    }
+
     /// Secret of a CA.
     pub fn ca_secret(&self, ca: Ca) -> String {
         ca_secret(&self.name, self.etcd_ca_secret.as_deref(), ca)

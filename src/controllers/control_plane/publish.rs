@@ -118,7 +118,7 @@ pub struct ControlPlaneSecrets<'a> {
     owner: OwnerReference,
     /// Whether certificates were issued in this reconcile.
     has_issued: bool,
-    /// The leaves among them.
+    /// The leaves among them that have not been read back yet.
     fresh: Vec<FreshLeaf>,
 }
 
@@ -185,7 +185,9 @@ impl<'a> ControlPlaneSecrets<'a> {
     }
 
     fn read_pki(&mut self) {
-        self.pki = plan::pki_state(self.observed, &self.resolved.control_plane, &self.fresh);
+        let mut fresh = self.pki.checked_leaves();
+        fresh.append(&mut self.fresh);
+        self.pki = plan::pki_state(self.observed, &self.resolved.control_plane, &fresh);
         self.note_pki();
     }
 

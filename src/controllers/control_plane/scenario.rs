@@ -46,7 +46,7 @@ use crate::workload::drain_rules::DRAIN_TIMEOUT;
 
 /// The result of the last plan, which holds while its inputs are unchanged. The real driver compares resource versions: it
 /// plans again, in vain, whenever the EtcdCluster has another status or a machine requests a window.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct Settled {
     basis: Basis,
     since: Timestamp,
@@ -130,7 +130,7 @@ pub fn reconcile(object: Arc<ControlPlane>, world: &mut World) -> Duration {
             bring(restarts(&object), &resolved, &settled, etcd, &live, world);
             let probed = Probed {
                 live,
-                held: settled.held,
+                held: settled.held.clone(),
                 rollout: Some(Box::new(rollout)),
             };
             Progress::Probed(&observed, &resolved, Box::new(probed))
@@ -141,7 +141,7 @@ pub fn reconcile(object: Arc<ControlPlane>, world: &mut World) -> Duration {
 }
 
 /// The result of the last plan, if its inputs are unchanged.
-fn unchanged(observed: &Observed, world: &World) -> Option<Settled> {
+fn unchanged(observed: &Observed, world: &World) -> Option<Arc<Settled>> {
     let object = &*observed.object;
     let known = world.memory.control_planes.get(&object.uid()?)?;
     let is_same = known.basis == Basis::of(observed.etcd.as_ref(), &world.seed);
@@ -152,7 +152,7 @@ fn unchanged(observed: &Observed, world: &World) -> Option<Settled> {
     let is_same = is_same && published(object) == last;
     let is_same = is_same && [None, last].contains(&published(&recorded));
     let age = world.seed.now.duration_since(known.since).as_secs();
-    (is_same && age < PERIOD).then(|| known.clone())
+    (is_same && age < PERIOD).then(|| Arc::clone(known))
 }
 
 fn published(object: &ControlPlane) -> Option<&PublishedVersions> {
@@ -201,15 +201,18 @@ fn publish(
     resolved: &mut Resolved,
     observed: &mut Observed,
     world: &mut World,
-) -> Result<(Settled, Vec<NodeName>), Blocked> {
+) -> Result<(Arc<Settled>, Vec<NodeName>), Blocked> {
     let name = &resolved.control_plane.name;
     let last = world.known.pki.entry(name.clone()).or_default();
     let secrets = plan::pki_secrets(observed, &resolved.control_plane);
-    let pki = last.result(secrets, |secrets| PkiState::read(name, secrets));
+    let pki = last.result_after(secrets, |secrets, before| {
+        let checked = before.map(PkiState::checked_leaves);
+        PkiState::read_back(name, secrets, &checked.unwrap_or_default())
+    });
     let mut stored = ControlPlaneSecrets::with_pki(pki, resolved, observed).unwrap();
     let published = writer::publish(&mut stored, &mut world.seed)?;
     let (to_release, held) = leaving(observed, &resolved.control_plane);
-    let settled = Settled {
+    let settled = Arc::new(Settled {
         basis: Basis::of(observed.etcd.as_ref(), &world.seed),
         since: world.seed.now,
         revisions: published.revisions,
@@ -217,10 +220,10 @@ fn publish(
         held,
         expiries: observed.expiries.clone(),
         wanted: published.wanted,
-    };
+    });
     if to_release.is_empty() {
         let uid = observed.object.uid().unwrap();
-        let settled = settled.clone();
+        let settled = Arc::clone(&settled);
         world.memory.control_planes.insert(uid, settled);
     }
     Ok((settled, to_release))
@@ -241,11 +244,10 @@ fn pause_etcd(object: &ControlPlane, seed: &mut Seed) {
 }
 
 fn release_machines(object: &ControlPlane, machines: &[NodeName], seed: &mut Seed) {
-    let cluster = seed.etcd_clusters.get(&object.name_any()).cloned();
-    let cluster = cluster.filter(|found| owner::is_controlled_by(&found.metadata, object));
     for machine in machines {
-        let is_member = |cluster| release::has_member(cluster, machine);
-        if !cluster.as_ref().is_some_and(is_member) {
+        let cluster = seed.etcd_clusters.get(&object.name_any());
+        let cluster = cluster.filter(|found| owner::is_controlled_by(&found.metadata, object));
+        if !cluster.is_some_and(|cluster| release::has_member(cluster, machine)) {
             release_machine(object, machine, seed);
         }
     }
@@ -351,9 +353,10 @@ fn update_status(object: &ControlPlane, progress: &Progress<'_>, world: &mut Wor
         now: world.seed.now,
     };
     let (said, events) = status::status(&facts);
-    let before = object.status.clone().unwrap_or_default();
+    let empty = Default::default();
+    let before = object.status.as_ref().unwrap_or(&empty);
     world.tell(
-        &before,
+        before,
         &said,
         (&before.conditions, &said.conditions),
         &events,

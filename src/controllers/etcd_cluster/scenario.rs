@@ -249,6 +249,9 @@ fn update_status(
     if let Some(BackupWrite::Update(record)) = &plan.backup {
         write(record, world);
     }
+    if !changed {
+        return (Arc::clone(&observed.cluster), false);
+    }
     let stored = &world.seed.etcd_clusters[&observed.cluster.name_any()];
     (Arc::new(stored.clone()), changed)
 }
@@ -259,9 +262,10 @@ type Said = (
 );
 
 fn write_status(cluster: &EtcdCluster, (said, events): Said, world: &mut World) -> bool {
-    let before = cluster.status.clone().unwrap_or_default();
+    let empty = Default::default();
+    let before = cluster.status.as_ref().unwrap_or(&empty);
     world.tell(
-        &before,
+        before,
         &said,
         (&before.conditions, &said.conditions),
         &events,

@@ -25,12 +25,17 @@ impl<I, O> Default for Last<I, O> {
 impl<I: PartialEq, O: Clone> Last<I, O> {
     /// What `function` returns for this input. Calls it only if the last input was another one.
     pub fn result(&mut self, input: I, function: impl FnOnce(&I) -> O) -> O {
+        self.result_after(input, |input, _| function(input))
+    }
+
+    /// Like [`result`](Self::result), for a function that may reuse parts of its last result.
+    pub fn result_after(&mut self, input: I, function: impl FnOnce(&I, Option<&O>) -> O) -> O {
         if let Some((last, result)) = &self.0
             && *last == input
         {
             return result.clone();
         }
-        let result = function(&input);
+        let result = function(&input, self.0.as_ref().map(|(_, result)| result));
         self.0 = Some((input, result.clone()));
         result
     }

@@ -53,6 +53,8 @@ fn scenarios_are_as_they_were() {
     let (next, report) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
     let times = Mutex::new(Vec::new());
     let work = || {
+        // aws-lc takes 40 ms to seed the random numbers of a thread, which is no part of the scenario that comes first.
+        aws_lc_rs::rand::fill(&mut [0]).unwrap();
         while let Some(path) = files.get(next.fetch_add(1, Ordering::Relaxed)) {
             let name = path.file_stem().unwrap().to_str().unwrap();
             let text = std::fs::read_to_string(path).unwrap();

@@ -39,7 +39,7 @@ pub struct Memory {
     pub probes: BTreeMap<String, Probes>,
     /// When the status of each object last changed, by UID.
     changes: BTreeMap<String, Timestamp>,
-    pub control_planes: BTreeMap<String, control_plane::scenario::Settled>,
+    pub control_planes: BTreeMap<String, Arc<control_plane::scenario::Settled>>,
     /// When the machines of each object were first asked, by its UID.
     began: BTreeMap<String, Timestamp>,
     /// The last attempts to give machines reloadable files.
@@ -148,10 +148,7 @@ impl World {
         let mut count = 0;
         loop {
             self.notice(None);
-            let next = self
-                .due
-                .iter()
-                .min_by_key(|(key, at)| (**at, (*key).clone()));
+            let next = self.due.iter().min_by_key(|&(key, at)| (at, key));
             let Some((key, at)) = next.map(|(key, at)| (key.clone(), (*at).max(self.seed.now)))
             else {
                 break;

@@ -1,8 +1,8 @@
-//! Leaves that need no check when they are read back, because this process has just issued them.
+//! Leaves that need no check when they are read back, because this process has just issued or checked them.
 
 use crate::pki::KeyPair;
 
-/// A leaf as it was issued: its key belongs to its certificate, and the CA has signed that. Checking both again would take
+/// A leaf as it was issued or checked: its key belongs to its certificate, and the CA has signed that. Checking both again would take
 /// longer than issuing it. No `Debug`: it has a key.
 #[derive(Clone)]
 pub struct FreshLeaf {
@@ -53,6 +53,10 @@ mod tests {
                 leaf.map(|leaf| leaf.signers.clone())
             });
             assert_eq!(read, read_back);
+            let checked = PkiState::read("prod", &stored).checked_leaves();
+            let again = PkiState::read_back("prod", secrets, &checked);
+            let again = again.leaf(machine, Leaf::ApiServer);
+            assert_eq!(read, again.map(|leaf| leaf.signers.clone()));
             read
         };
         assert_eq!(signers(&stored), Some(vec![Ca::Cluster]));
