@@ -5,11 +5,10 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 target=${CARGO_TARGET_DIR:-target}
 
-# Scenarios are unit tests, so they are optimized as the search in run.sh is: the release profile would take half an hour.
+# Scenarios are unit tests. They are optimized without the release profile, which would take twice as long.
 if [[ $# = 0 || $* = scenarios ]]; then
-    CARGO_BUILD_BUILD_DIR=$target CARGO_TARGET_DIR=$target/search \
-        cargo test --locked --config 'profile.dev.package.seedbed.opt-level=2' \
-        --config 'profile.dev.package.seedbed.debug-assertions=false' --lib scenarios_are_as_they_were -- --nocapture
+    CARGO_TARGET_DIR=$target/scenarios cargo test --locked --config profile.dev.opt-level=2 \
+        --config profile.dev.debug-assertions=false --lib scenarios_are_as_they_were -- --nocapture
 fi
 if [ "$*" != scenarios ]; then
     tests/testbed/prerequisites.sh

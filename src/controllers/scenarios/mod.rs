@@ -28,6 +28,9 @@ use std::time::Duration;
 /// Processor time that a scenario should take at most in an optimized build (`tests/bench.sh`). Longer ones are reported, but do not fail.
 const BUDGET: Duration = Duration::from_millis(50);
 
+/// How often an optimized build plays each scenario.
+const ROUNDS: usize = 5;
+
 fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios")
 }
@@ -59,7 +62,6 @@ fn scenarios_are_as_they_were() {
             let name = path.file_stem().unwrap().to_str().unwrap();
             let text = std::fs::read_to_string(path).unwrap();
             let (now, took) = script::run(name);
-            println!("{:4} ms  {name}", took.as_millis());
             times.lock().unwrap().push((took, name.to_owned()));
             if now != text && update {
                 std::fs::write(path, now).unwrap();
@@ -249,7 +251,7 @@ fn a_learner_is_not_given_up_before_its_machine_can_boot() {
 /// After a loss, the broken machine counts as the spare, and a rollout waits for it.
 #[test]
 fn a_release_says_that_its_spare_does_not_come() {
-    let told = script::told("after rollout-member-lost\nrun 10m\n");
+    let told = script::told("after rollout-member-lost-2\nrun 10m\n");
     let removal = "calls etcd: remove member 5 of machine cp-3 (done)";
     let (_, later) = told.split_once(removal).expect(&told);
     assert!(later.contains("boot one that did not start"), "{later}");
@@ -291,7 +293,16 @@ fn an_open_pool_has_room_again_when_its_nodes_are_deleted() {
 
 /// Reports the slowest scenarios. Writes to stderr itself, because tests that pass print nothing else.
 fn tell_slowest(mut times: Vec<(Duration, String)>) {
+    // Other guests of a shared processor slow it down by half for seconds, so the best of several rounds counts.
+    for _ in (1..ROUNDS).filter(|_| !cfg!(debug_assertions)) {
+        for (took, name) in &mut times {
+            *took = script::run_again(name).min(*took);
+        }
+    }
     times.sort();
+    for (took, name) in &times {
+        println!("{:4} ms  {name}", took.as_millis());
+    }
     let over = times.iter().filter(|(took, _)| *took > BUDGET).count();
     let slowest = times.iter().rev().take(3);
     let slowest = slowest.map(|(took, name)| format!("{name} {} ms", took.as_millis()));

@@ -48,7 +48,12 @@ pub fn run(scenario: &str) -> (String, Duration) {
     played(scenario, |played| (played.text.clone(), played.took))
 }
 
-/// Processor time of this thread, which is the same on a busy machine as on an idle one.
+/// Plays a scenario once more. Returns the processor time of its commands.
+pub fn run_again(scenario: &str) -> Duration {
+    play(scenario, &run(scenario).0).took
+}
+
+/// Processor time of this thread, which other processes do not add to.
 fn processor_time() -> Duration {
     let now = clock_gettime(ClockId::ThreadCPUTime);
     let seconds = u64::try_from(now.tv_sec).unwrap();

@@ -9,6 +9,8 @@ use crate::user_data;
 const EC2: usize = 16_384;
 /// Leaves room on EC2 for what a provider adds.
 const SMALL: usize = 14_336;
+/// For the smallest control-plane machine that is meant for production.
+const SMALLEST: usize = 12_288;
 /// For machines that are too large for EC2: kubeadm's kubeconfigs embed certificates. Other platforms take 32 KiB.
 const ELSEWHERE: usize = 18_432;
 
@@ -18,7 +20,7 @@ const FORMATS: [&str; 2] = ["CloudConfig", "Ignition"];
 const BUDGETS: [(&str, bool, [usize; 2]); 6] = [
     ("Kubeadm", false, [EC2, EC2]),
     ("Kubeadm", true, [ELSEWHERE, ELSEWHERE]),
-    ("Standard", false, [SMALL, SMALL]),
+    ("Standard", false, [SMALLEST, SMALL]),
     ("Standard", true, [SMALL, SMALL]),
     ("Hardened", false, [EC2, EC2]),
     ("Hardened", true, [EC2, EC2]),
