@@ -1,8 +1,7 @@
 //! `ControlPlane`: from the spec to machine-config Secrets and a live control plane.
 //!
-//! The driver below is the only place where the stages meet: observe, resolve, publish (plan and write until nothing is left to
-//! write), probe the machines, then status. `resolve` and `plan` are pure; `etcd` builds the EtcdCluster and follows it;
-//! `machines` probes and changes the machines once their configs are published.
+//! The stages meet only here: observe, resolve, publish (plan and write until nothing is left), probe, then status. `resolve` and
+//! `plan` are pure; `etcd` builds the EtcdCluster and follows it; `machines` probes and changes the machines.
 
 mod act;
 mod agents;
