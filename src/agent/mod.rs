@@ -1,10 +1,10 @@
 //! `seedbed agent`: reports a machine's files to the operator, and replaces them while the machine runs.
 //!
 //! The operator is its only client (`tls`). `report` reads the machine's files. `changes` replaces files that are reloaded, and
-//! `restart` those that static pods or the kubelet read at start; `gates` waits until these are healthy. Both write through
-//! `disk` and record their progress in `journal`. No pod can restart its own kubelet, so another process of this program does
-//! that on the host (`host`). Only that process runs commands, fetches a kubelet (`program`, `image`), ends static pods
-//! (`static_pods`) and notices a kubelet that does not start (`crash_loop`).
+//! `restart` those that static pods or the kubelet read at start. Both write through `disk` and record their progress in
+//! `journal`. `steps` takes a restart from step to step, and `gates` waits until each has taken effect. No pod can restart its
+//! own kubelet, so another process of this program does that on the host (`host`). Only that process runs commands, fetches a
+//! kubelet (`program`, `image`), ends static pods (`static_pods`) and notices a kubelet that does not start (`crash_loop`).
 //!
 //! The agent never reveals the content of a file, never writes a file that `machine` does not list, and connects to nothing but
 //! the static pods of its machine. A new verb gets its route here, a file of its own, and its type in `machine`, which the
@@ -21,9 +21,9 @@ mod program;
 mod report;
 mod restart;
 mod static_pods;
+mod steps;
 mod tls;
 
-use std::future::ready;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -46,10 +46,7 @@ use tokio_util::sync::CancellationToken;
 use self::changes::ChangeError;
 use self::report::TooManyFiles;
 use crate::bounds::Bound;
-use crate::machine::{
-    AGENT_FOLDER, AGENT_STATE_FOLDER, Change, MIN_FREE_SPACE, MachinePod, MachineReport, PodProbe,
-    RestartStep,
-};
+use crate::machine::{AGENT_FOLDER, AGENT_STATE_FOLDER, Change, MIN_FREE_SPACE, MachineReport};
 use crate::runtime::clock::Clock;
 use crate::runtime::listen;
 
@@ -57,8 +54,6 @@ use crate::runtime::listen;
 const RETRY: Duration = Duration::from_secs(10);
 /// How long the process on the host may take to pick up a change before the agent abandons it.
 const CALL: Duration = Duration::from_secs(60);
-/// Longest interval at which a kubelet retries an API server that does not answer.
-const HEARD: Duration = Duration::from_secs(60);
 /// The agent does not know why: its runtime may mount a folder without the `noexec` that it has on the machine.
 const UNHEARD: &str = "systemd has not begun it; journalctl -u seedbed-kubelet may say why";
 
@@ -225,83 +220,6 @@ impl Agent {
             }
             sleep(RETRY).await;
         }
-    }
-
-    /// Carries out what is left of a change. In the pod, that restarts static pods; on the host (`on_host`), the kubelet.
-    async fn restart(self: &Arc<Self>, on_host: bool) {
-        let mut may_be_held = !on_host && self.lacks_api_server().await;
-        loop {
-            let next = move |settings: &Settings| restart::next(settings, on_host);
-            let seen = match Arc::clone(self).work(next).await {
-                Ok(None) => return,
-                Ok(Some((step, probe))) => {
-                    tracing::info!(%step, "new files for what reads them at its start");
-                    let free = move || Arc::clone(self).free_pod(may_be_held);
-                    wait(step, probe, free).await
-                }
-                Err(ChangeError::Refused(refusal)) => Err(refusal.to_string()),
-                Err(error) => {
-                    tracing::warn!(%error, "nothing can restart with new files yet");
-                    sleep(RETRY).await;
-                    continue;
-                }
-            };
-            may_be_held |= !on_host && seen.is_err();
-            // Retry only the note. Repeating the step would restart the kubelet and all static pods until the disk has room.
-            loop {
-                let seen = seen.clone();
-                let note = move |settings: &Settings| restart::note(settings, seen);
-                let Err(error) = Arc::clone(self).work(note).await else {
-                    break;
-                };
-                tracing::warn!(%error, "cannot note how far that is");
-                sleep(RETRY).await;
-            }
-        }
-    }
-
-    /// If the machine went down while its API server was stopped, starts that first, so that the kubelet can reach it.
-    async fn finish_boot(self: &Arc<Self>) {
-        let stopped = Arc::clone(self).work(restart::bring_back_api_server);
-        if let Ok(Some((step, probe))) = stopped.await {
-            // If it does not answer, the change may be what repairs it.
-            let _ = wait(step, probe, || ready(())).await;
-            sleep(HEARD).await;
-        }
-    }
-
-    /// Whether the API server of this machine does not answer. The kubelet may have started meanwhile.
-    async fn lacks_api_server(self: &Arc<Self>) -> bool {
-        let read = |settings: &Settings| {
-            Ok::<_, ChangeError>(restart::probe(MachinePod::ApiServer, settings))
-        };
-        match Arc::clone(self).work(read).await {
-            Ok(Some(probe)) => !gates::answers(&probe).await,
-            _ => false,
-        }
-    }
-
-    /// A kubelet that starts while its API server is down replaces no static pod until it reaches an API server
-    /// (kubernetes/kubernetes#105543). After another restart, it runs the manifest that is there.
-    async fn free_pod(self: Arc<Self>, may_be_held: bool) {
-        if may_be_held && let Err(error) = self.work(host::free_pod).await {
-            tracing::warn!(%error, "the kubelet does not restart");
-        }
-    }
-}
-
-/// Carries out what is left of a step, and waits until it has taken effect. `free` is as for [`gates::wait`].
-async fn wait<K: Future<Output = ()>>(
-    step: RestartStep,
-    probe: Option<PodProbe>,
-    free: impl Fn() -> K,
-) -> Result<(), String> {
-    let of_host = step.clone();
-    let done = spawn_blocking(move || host::carry_out(&of_host)).await;
-    done.map_err(|error| error.to_string())??;
-    tokio::select! {
-        seen = gates::wait(&step, probe.as_ref(), free) => seen,
-        why = crash_loop::of_kubelet(&step) => Err(why),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Restarts static pods, one by one, or the kubelet with new files. If one does not answer, all old files come back.
+//! Restarts static pods or the kubelet with new files. If one does not answer, all old files come back.
 //!
 //! Each function takes milliseconds, and runs under the lock on the files. `gates` waits in between.
 
@@ -165,6 +165,23 @@ pub(super) fn next(
         }
     };
     Ok(Some((step, probe)))
+}
+
+/// Makes the step after the next one, too, if it restarts the scheduler after the controller manager. Neither needs the other,
+/// and a kubelet lets each new pod wait for 10 to 15 s, because the old one still has its name. Returns it as [`next`] does.
+pub(super) fn beside(
+    settings: &Settings,
+) -> Result<Option<(RestartStep, Option<PodProbe>)>, ChangeError> {
+    let journal = Journal::read(&settings.state, &[]);
+    let pod = MachinePod::Scheduler;
+    let both = [MachinePod::ControllerManager, pod].map(RestartStep::Restart);
+    let restart = journal.restarting();
+    match restart.filter(|restart| restart.steps.starts_with(&both)) {
+        Some(restart) if restart.put(&pod.manifest())? => {
+            Ok(Some((RestartStep::Restart(pod), probe(pod, settings))))
+        }
+        _ => Ok(None),
+    }
 }
 
 /// Notes that a step is done, or why it failed. After a failure, the old files come back.

@@ -5,6 +5,7 @@ mod interrupted;
 mod kubelet;
 mod overwritten;
 mod reworded;
+mod together;
 
 use std::collections::BTreeMap;
 use std::fs;

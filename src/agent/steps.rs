@@ -1,0 +1,117 @@
+//! Carries out the steps of a change: `restart` changes the files, and `gates` waits for what reads them.
+
+use std::future::ready;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+
+use super::changes::ChangeError;
+use super::{Agent, RETRY, Settings, crash_loop, gates, host, restart};
+use crate::machine::{MachinePod, PodProbe, RestartStep};
+
+/// Longest interval at which a kubelet retries an API server that does not answer.
+const HEARD: Duration = Duration::from_secs(60);
+
+impl Agent {
+    /// Carries out what is left of a change. In the pod, that restarts static pods; on the host (`on_host`), the kubelet.
+    pub(super) async fn restart(self: &Arc<Self>, on_host: bool) {
+        let mut may_be_held = !on_host && self.lacks_api_server().await;
+        loop {
+            let next = move |settings: &Settings| restart::next(settings, on_host);
+            let seen = match Arc::clone(self).work(next).await {
+                Ok(None) => return,
+                Ok(Some((step, probe))) => self.watch(step, probe, may_be_held).await,
+                Err(ChangeError::Refused(refusal)) => vec![Err(refusal.to_string())],
+                Err(error) => {
+                    tracing::warn!(%error, "nothing can restart with new files yet");
+                    sleep(RETRY).await;
+                    continue;
+                }
+            };
+            for seen in seen {
+                may_be_held |= !on_host && seen.is_err();
+                self.note(seen).await;
+            }
+        }
+    }
+
+    /// Waits for a step, and for the one that may be made beside it. Returns their results in order, up to the first failure.
+    async fn watch(
+        self: &Arc<Self>,
+        step: RestartStep,
+        probe: Option<PodProbe>,
+        may_be_held: bool,
+    ) -> Vec<Result<(), String>> {
+        tracing::info!(%step, "new files for what reads them at its start");
+        let first = wait(step, probe, || Arc::clone(self).free_pod(may_be_held));
+        // After an error, that step has its own turn.
+        let Ok(Some((step, probe))) = Arc::clone(self).work(restart::beside).await else {
+            return vec![first.await];
+        };
+        tracing::info!(%step, "new files for what reads them at its start");
+        // One restart of the kubelet frees both pods.
+        match tokio::join!(first, wait(step, probe, || ready(()))) {
+            (Ok(()), second) => vec![Ok(()), second],
+            (failed, _) => vec![failed],
+        }
+    }
+
+    /// Retries only the note. Repeating the step would restart the kubelet and all static pods until the disk has room.
+    async fn note(self: &Arc<Self>, seen: Result<(), String>) {
+        loop {
+            let seen = seen.clone();
+            let note = move |settings: &Settings| restart::note(settings, seen);
+            let Err(error) = Arc::clone(self).work(note).await else {
+                return;
+            };
+            tracing::warn!(%error, "cannot note how far that is");
+            sleep(RETRY).await;
+        }
+    }
+
+    /// If the machine went down while its API server was stopped, starts that first, so that the kubelet can reach it.
+    pub(super) async fn finish_boot(self: &Arc<Self>) {
+        let stopped = Arc::clone(self).work(restart::bring_back_api_server);
+        if let Ok(Some((step, probe))) = stopped.await {
+            // If it does not answer, the change may be what repairs it.
+            let _ = wait(step, probe, || ready(())).await;
+            sleep(HEARD).await;
+        }
+    }
+
+    /// Whether the API server of this machine does not answer. The kubelet may have started meanwhile.
+    async fn lacks_api_server(self: &Arc<Self>) -> bool {
+        let read = |settings: &Settings| {
+            Ok::<_, ChangeError>(restart::probe(MachinePod::ApiServer, settings))
+        };
+        match Arc::clone(self).work(read).await {
+            Ok(Some(probe)) => !gates::answers(&probe).await,
+            _ => false,
+        }
+    }
+
+    /// A kubelet that starts while its API server is down replaces no static pod until it reaches an API server
+    /// (kubernetes/kubernetes#105543). After another restart, it runs the manifest that is there.
+    async fn free_pod(self: Arc<Self>, may_be_held: bool) {
+        if may_be_held && let Err(error) = self.work(host::free_pod).await {
+            tracing::warn!(%error, "the kubelet does not restart");
+        }
+    }
+}
+
+/// Carries out what is left of a step, and waits until it has taken effect. `free` is as for [`gates::wait`].
+async fn wait<K: Future<Output = ()>>(
+    step: RestartStep,
+    probe: Option<PodProbe>,
+    free: impl Fn() -> K,
+) -> Result<(), String> {
+    let of_host = step.clone();
+    let done = spawn_blocking(move || host::carry_out(&of_host)).await;
+    done.map_err(|error| error.to_string())??;
+    tokio::select! {
+        seen = gates::wait(&step, probe.as_ref(), free) => seen,
+        why = crash_loop::of_kubelet(&step) => Err(why),
+    }
+}
