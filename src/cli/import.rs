@@ -8,6 +8,7 @@
 //! empty string in each of these places. So the ConfigMaps of a running cluster are enough, although
 //! they name no machines. Nobody can overlook an empty string, because API servers reject it.
 
+mod by_hand;
 mod defaults;
 mod documents;
 mod equivalents;

@@ -18,7 +18,7 @@ use clap::Args;
 use super::machines::{self, RenderError, Rendered};
 use super::manifest;
 use super::objects::{self, Objects};
-use super::warnings::warnings;
+use super::warnings::{KUBELET, unknown_settings, warnings};
 use crate::domain::ControlPlane;
 use crate::machine_config::Contents;
 use crate::pki::secret_names;
@@ -116,7 +116,7 @@ pub(super) fn render(args: &Render, out: &mut impl Write) -> Result<(), Box<dyn 
     Ok(())
 }
 
-/// A line for each warning about a control plane.
+/// A line for each warning about a control plane or a pool.
 fn warned(objects: &Objects, rendered: &[Rendered]) -> String {
     let mut lines = String::new();
     for of in &objects.control_planes {
@@ -127,6 +127,11 @@ fn warned(objects: &Objects, rendered: &[Rendered]) -> String {
         let machines: Vec<_> = machines.map(|(_, contents)| &contents.machine).collect();
         for warning in warnings(of, &machines) {
             lines += &format!("warning: ControlPlane {}: {warning}\n", of.name);
+        }
+    }
+    for pool in &objects.node_pools {
+        for warning in unknown_settings(KUBELET, &pool.cluster.kubelet.config) {
+            lines += &format!("warning: NodePool {}: {warning}\n", pool.name);
         }
     }
     lines

@@ -1,11 +1,22 @@
 //! What may be a mistake in a ControlPlane, but works on some machines, so that nothing refuses it. Pure.
 
+mod pods;
+
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use serde_json::Value;
+
 use crate::crd::HostPathMount;
-use crate::domain::{ControlPlane, show};
+use crate::domain::{ControlPlane, EtcdCredentials, show};
 use crate::machine::MachineSpec;
 use crate::manifests::read_by;
+use crate::versions::unlisted_fields;
+
+/// The path of the kubelet's settings in a spec, and the kind of its configuration file.
+pub(super) const KUBELET: (&str, &str) = ("spec.kubelet.config", "KubeletConfiguration");
+/// The same for kube-proxy.
+pub(super) const KUBE_PROXY: (&str, &str) = ("spec.kubeProxy.config", "KubeProxyConfiguration");
 
 /// For a ControlPlane without an endpoint.
 pub(super) const NO_ENDPOINT: &str = "spec.endpoint: is not set and cannot be added later, so this control plane can never \
@@ -41,6 +52,76 @@ pub(super) fn warnings(control_plane: &ControlPlane, machines: &[&MachineSpec]) 
                     show(&path.to_string_lossy())
                 ));
             }
+        }
+    }
+    found.extend(external_etcd(control_plane, machines));
+    found.extend(unknown_settings(KUBELET, &control_plane.kubelet.config));
+    found.extend(unknown_settings(
+        KUBE_PROXY,
+        &control_plane.kube_proxy.config,
+    ));
+    // Parsing manifests takes time, and those without patches or an audit log get no warning.
+    let is_patched = control_plane
+        .machines
+        .iter()
+        .any(|one| !one.patches.is_empty());
+    let audit_log = control_plane
+        .api_server
+        .component
+        .extra_arg("audit-log-path");
+    if is_patched || audit_log.is_some() {
+        for warning in machines.iter().copied().flat_map(pods::warnings) {
+            if !found.contains(&warning) {
+                found.push(warning);
+            }
+        }
+    }
+    found
+}
+
+/// The warnings about fields that a component ignores, unless they are of a later release.
+pub(super) fn unknown_settings(
+    (path, kind): (&str, &str),
+    config: &BTreeMap<String, Value>,
+) -> Vec<String> {
+    let mut found = Vec::new();
+    for (field, nearest) in unlisted_fields(kind, config) {
+        let fix = match nearest {
+            Some(name) => format!("write {name} instead, or remove it"),
+            None => "check its spelling and place".to_owned(),
+        };
+        found.push(format!(
+            "{path}: {} is no field of {kind} that Seedbed knows, and is passed on as it is; {fix}",
+            show(&field)
+        ));
+    }
+    found
+}
+
+/// The warnings about files for an external etcd that machines do not get.
+fn external_etcd(control_plane: &ControlPlane, machines: &[&MachineSpec]) -> Vec<String> {
+    let external = control_plane.etcd.external();
+    let Some(etcd) = external.filter(|etcd| matches!(etcd.credentials, EtcdCredentials::Given(_)))
+    else {
+        return Vec::new();
+    };
+    let client = etcd.client.as_ref();
+    let mut found = Vec::new();
+    for (field, file) in [
+        ("caFile", etcd.ca_file.as_ref()),
+        ("certFile", client.map(|files| &files.certificate)),
+        ("keyFile", client.map(|files| &files.key)),
+    ] {
+        if let Some(path) = file
+            && !machines
+                .iter()
+                .all(|machine| may_write(machine, Path::new(path)))
+        {
+            found.push(format!(
+                "spec.etcd.external.{field}: is {}, which neither Seedbed nor spec.machineConfig writes; unless the \
+                 machines' image has it, set secretName, or add it to spec.machineConfig.files",
+                show(path)
+            ));
         }
     }
     found

@@ -2,6 +2,8 @@
 //!
 //! Each folder of `tests/golden/import` has a configuration, the printed manifest and the printed notes.
 
+mod by_hand;
+
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
@@ -198,6 +200,25 @@ fn what_seedbed_says_in_another_way_is_translated() {
     ] {
         assert!(notes.contains(said), "{said} in {notes}");
     }
+}
+
+#[test]
+fn no_machine_gets_less_time_to_start_than_it_had() {
+    let is_patched = |join: &str| {
+        let input = format!(
+            "apiVersion: kubeadm.k8s.io/v1beta4\nkind: ClusterConfiguration\nkubernetesVersion: v1.37.1\n---\n\
+             apiVersion: kubeadm.k8s.io/v1beta4\nkind: InitConfiguration\nnodeRegistration: {{name: cp-1}}\n\
+             localAPIEndpoint: {{advertiseAddress: 192.0.2.11}}\ntimeouts: {{controlPlaneComponentHealthCheck: 20s}}\n---\n\
+             apiVersion: kubeadm.k8s.io/v1beta4\nkind: JoinConfiguration\nnodeRegistration: {{name: other}}\n{join}"
+        );
+        let translation =
+            seedbed::cli::import::translate(input.as_bytes(), None).expect("imported");
+        translation.control_plane.spec.patches.is_some()
+    };
+    let with_default = "controlPlane: {localAPIEndpoint: {advertiseAddress: 192.0.2.12}}\n";
+    assert!(!is_patched(with_default));
+    // A worker has no static pods.
+    assert!(is_patched(""));
 }
 
 #[test]

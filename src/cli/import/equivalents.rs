@@ -1,14 +1,18 @@
 //! Settings that a ControlPlane has in another form than kubeadm.
 
+use std::time::Duration;
+
 use super::defaults::Defaults;
 use super::documents::{Document, all};
 use crate::crd::{ControlPlaneSpec, Patch};
 use crate::domain::{Cidr, CidrError, parse_go_duration, show};
 use crate::manifests::ArgOwner;
-use crate::versions::etcd_minor;
+use crate::versions::{DEFAULT_REPOSITORY, etcd_minor};
 
 /// `failureThreshold` of the startup probes that Seedbed renders.
 const STARTUP_FAILURES: u128 = 24;
+/// kubeadm's default of `controlPlaneComponentHealthCheck`.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(240);
 
 /// Replaces values that Seedbed refuses by the nearest ones that it takes.
 pub(super) fn replace_refused(spec: &mut ControlPlaneSpec, notes: &mut Vec<String>) {
@@ -18,7 +22,12 @@ pub(super) fn replace_refused(spec: &mut ControlPlaneSpec, notes: &mut Vec<Strin
         host_bits("serviceCIDRs", network.service_cidrs.as_mut(), notes);
     }
     leaf_validity(spec, notes);
+    // Another repository may lack kubeadm's tags. There the old tag stays, and `resolve` asks for a new one.
     if let Some(etcd) = &mut spec.etcd
+        && etcd
+            .image_repository
+            .as_deref()
+            .is_none_or(|own| own == DEFAULT_REPOSITORY)
         && let Some(tag) = etcd
             .image_tag
             .take_if(|tag| etcd_minor(tag.as_str()) == Some(5))
@@ -78,26 +87,34 @@ fn leaf_validity(spec: &mut ControlPlaneSpec, notes: &mut Vec<String>) {
     }
 }
 
-/// Patches for the timeout that kubeadm writes into startup probes. Each machine has its own there; all get the longest given.
+/// The longest timeout that kubeadm writes into the startup probes of any machine.
+fn longest_timeout(documents: &[Document]) -> Option<Duration> {
+    let given = |document: &Document, pointer: &str| -> Option<Duration> {
+        parse_go_duration(document.fields.pointer(pointer)?.as_str()?).ok()
+    };
+    let of_machine = "/timeouts/controlPlaneComponentHealthCheck";
+    // It counts for `kubeadm init` only.
+    let of_v1beta3 = all(documents, "ClusterConfiguration")
+        .find_map(|cluster| given(cluster, "/apiServer/timeoutForControlPlane"));
+    let inits =
+        all(documents, "InitConfiguration").map(|init| given(init, of_machine).or(of_v1beta3));
+    let joins = all(documents, "JoinConfiguration")
+        .filter(|join| !join.fields["controlPlane"].is_null())
+        .map(|join| given(join, of_machine));
+    let timeouts = inits
+        .chain(joins)
+        .map(|timeout| timeout.unwrap_or(DEFAULT_TIMEOUT));
+    timeouts.chain(of_v1beta3).max()
+}
+
+/// Patches for the timeout that kubeadm writes into startup probes. Each machine has its own there; all get the longest.
 pub(super) fn startup_probes(
     spec: &mut ControlPlaneSpec,
     documents: &[Document],
     notes: &mut Vec<String>,
 ) {
-    let of_machine = "/timeouts/controlPlaneComponentHealthCheck";
-    let joins = all(documents, "JoinConfiguration");
-    let machines = joins
-        .filter(|join| !join.fields["controlPlane"].is_null())
-        .chain(all(documents, "InitConfiguration"))
-        .map(|document| document.fields.pointer(of_machine));
-    let of_v1beta3 = all(documents, "ClusterConfiguration")
-        .map(|document| document.fields.pointer("/apiServer/timeoutForControlPlane"));
-    let timeouts = machines.chain(of_v1beta3);
-    let timeouts = timeouts.filter_map(|timeout| parse_go_duration(timeout?.as_str()?).ok());
     // The kubelet probes every ten seconds.
-    let failures = timeouts
-        .max()
-        .map(|timeout| timeout.as_millis().div_ceil(10_000));
+    let failures = longest_timeout(documents).map(|timeout| timeout.as_millis().div_ceil(10_000));
     let Some(failures) = failures.filter(|failures| *failures != STARTUP_FAILURES) else {
         return;
     };

@@ -59,10 +59,7 @@ const LEFT_OUT: [LeftOut; 13] = [
         "addon/coredns and addon/kube-proxy are taken over as coreDNS.disabled and kubeProxy.disabled; no other \
          phase can be skipped",
     ),
-    shown(
-        "patches",
-        "write the files of that directory into spec.patches; target and type are in their names",
-    ),
+    shown("patches", "not read, the directory is on the machine"),
     shown("timeouts", TIMEOUT),
     shown("apiServer.timeoutForControlPlane", TIMEOUT),
     shown(

@@ -15,7 +15,7 @@ use super::kubeadm::{
     NodeRegistration,
 };
 use super::name::{explain_missing_name, object_name};
-use super::{equivalents, host_files, repeated};
+use super::{by_hand, equivalents, host_files, repeated};
 use crate::bounds::Bound;
 use crate::cli::warnings::NO_ENDPOINT;
 use crate::crd::{
@@ -71,6 +71,8 @@ pub fn translate(input: &[u8], name: Option<&str>) -> Result<Translation, Import
     // Only now, because `resolve` leaves some checks of patched containers to the renderer.
     equivalents::startup_probes(&mut control_plane.spec, &documents, &mut notes);
     explain_missing_name(&control_plane, &mut problems);
+    by_hand::note_settings(&control_plane.spec, &mut notes);
+    problems.extend(by_hand::patches(&documents));
     Ok(Translation {
         control_plane,
         notes,
