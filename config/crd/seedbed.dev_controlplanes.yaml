@@ -479,7 +479,7 @@ spec:
                     minLength: 1
                     type: string
                     x-kubernetes-validations:
-                    - message: host must be a lower-case DNS name or an IP address that clients can reach, without port, for example api.example.net
+                    - message: host must be a lower-case DNS name or an IP address that clients can reach, without port, for example api.example.net; for a proxy on every machine, write localhost
                       rule: "isIP(self) ? ip.isCanonical(self) && ip(self).isGlobalUnicast() : self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$') && !self.matches('^[0-9.]+$')"
                   port:
                     description: "Port. Default: the `bindPort` that the machines have in common, 6443 if they say nothing."

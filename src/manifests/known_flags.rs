@@ -141,6 +141,13 @@ pub(super) fn word_faults(owner: ArgOwner, minor: u32, word: &str) -> Vec<Fault>
     };
     let mut faults = flag_faults(owner, minor, &arg);
     faults.retain(|fault| flag.contains('=') || fault.part == ".name");
+    if name.contains(' ') {
+        let fix = "write = instead of the space between name and value";
+        return faults
+            .into_iter()
+            .map(|fault| fault.with_fix(fix))
+            .collect();
+    }
     faults
 }
 
@@ -269,6 +276,12 @@ fn unknown_names(owner: ArgOwner, minor: u32, flag: &str, value: &str) -> Vec<Fa
             return Some(Fault::new(".value", what, "write Node,RBAC"));
         }
         let unknown = versions::flag_type(names, minor, name).err()?;
+        // Older than the table, and no misspelling of PodSecurity.
+        if (*names, name) == ("admission-plugin", "PodSecurityPolicy") {
+            let gone = format!("{} is not {what} (v1.25 has dropped it)", show(name));
+            let fix = "remove it, and label namespaces for PodSecurity, which is on by default";
+            return Some(Fault::new(".value", gone, fix));
+        }
         Some(refusal(".value", name, &what, owner, unknown))
     });
     faults.collect()

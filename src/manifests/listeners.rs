@@ -1,6 +1,6 @@
 //! Where arguments make a component listen, be they in `extraArgs` or in a patch.
 
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use http::Uri;
 
@@ -40,12 +40,30 @@ pub(crate) fn listeners(value: &str) -> Vec<Listener> {
     value.split(',').filter_map(Listener::of).collect()
 }
 
+/// The TCP sockets with a fixed port in a list of URLs.
+pub(super) fn sockets(urls: &str) -> impl Iterator<Item = SocketAddr> {
+    let of_tcp = urls.split(',').filter(|url| url.trim().starts_with("http"));
+    of_tcp.filter_map(|url| {
+        let place = Listener::of(url)?;
+        let port = place.port.filter(|port| *port != 0)?;
+        Some(SocketAddr::new(place.address, port))
+    })
+}
+
+/// Whether only one of two sockets can be bound. Go takes both IP families for `0.0.0.0` and for `::`.
+pub(super) fn overlap(one: SocketAddr, other: SocketAddr) -> bool {
+    let (own, others) = (one.ip(), other.ip());
+    one.port() == other.port() && (own == others || own.is_unspecified() || others.is_unspecified())
+}
+
 /// A port that is taken twice: `0.0.0.0` and `::` include every other address. Continues the name of the argument.
 pub(crate) fn port_twice(places: &[Listener], program: &str) -> Option<String> {
-    let mut all = places.iter();
-    let all = all.find(|place| place.address.is_unspecified())?;
-    let mut others = places.iter();
-    let other = others.find(|place| place.port == all.port && place.address != all.address)?;
+    let mut wildcards = places.iter().filter(|place| place.address.is_unspecified());
+    let (all, other) = wildcards.find_map(|all| {
+        let mut others = places.iter();
+        let other = others.find(|place| place.port == all.port && place.address != all.address)?;
+        Some((all, other))
+    })?;
     Some(format!(
         "has {} and {} with the same port, so {program} does not start; keep {0} only",
         all.address, other.address

@@ -122,7 +122,15 @@ fn patched(
             without = middle;
         }
     }
-    Err(refused(patches[without], fault))
+    let cause = patches[without];
+    let lists = ["/spec/containers", "/spec/template/spec/containers"];
+    let replaces = matches!(cause.change, PatchChange::Merge(_))
+        && lists.into_iter().any(|list| cause.change.sets(list));
+    let hint = match replaces {
+        true => ". Type Merge replaces all containers; to change fields of one, use type Strategic",
+        false => "",
+    };
+    Err(refused(cause, fault + hint))
 }
 
 fn refused(patch: &Patch, fault: String) -> ManifestError {
@@ -206,8 +214,18 @@ fn typed<T: Serialize + DeserializeOwned>(value: &Value) -> Result<T, String> {
     }
 }
 
-/// Checks that patches leave these `fields`, given as JSON pointers, as they are rendered.
+/// Checks that patches leave these `fields`, given as JSON pointers, as they are rendered, and name no other type.
 fn stays(rendered: &Value, value: &Value, fields: &[&str]) -> Result<(), String> {
+    for field in ["apiVersion", "kind"] {
+        if let (Some(own), Some(given)) = (rendered[field].as_str(), value[field].as_str())
+            && own != given
+        {
+            return Err(format!(
+                "{field} is {}, but the target has {own}; a patch changes only its target, so correct or remove it",
+                show(given)
+            ));
+        }
+    }
     let mut fields = fields.iter();
     match fields.find(|field| rendered.pointer(field) != value.pointer(field)) {
         None => Ok(()),

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::args::last_value;
 use super::forbidden::ArgOwner;
 use super::kubelet::{machine_configuration, standalone_configuration};
-use super::listeners::Listener;
+use super::listeners::{asked_port, overlap, sockets};
 use super::settings::{Settings, overrides};
 use crate::crd::{Arg, PatchTarget};
 use crate::domain::{
@@ -56,11 +56,8 @@ impl Socket {
         }
     }
 
-    /// Go takes both IP families for `0.0.0.0` and for `::`.
     fn clashes_with(&self, other: &Self) -> bool {
-        let (own, others) = (self.at.ip(), other.at.ip());
-        self.at.port() == other.at.port()
-            && (own == others || own.is_unspecified() || others.is_unspecified())
+        overlap(self.at, other.at)
             && !(self.is_optional && other.is_optional)
             // `port_twice` reports a clash within one list.
             && (self.program, self.setting) != (other.program, other.setting)
@@ -71,7 +68,9 @@ impl Socket {
 pub(crate) fn control_plane_clash(cluster: &ControlPlane, machine: &Machine) -> Option<Clash> {
     let bound = |owner: ArgOwner, args: &[Arg], default: IpAddr| {
         let address = last_value(args, "bind-address").map_or(Ok(default), str::parse);
-        address.ok().filter(|_| !has_patched_args(machine, owner))
+        address
+            .ok()
+            .filter(|_| !has_patched_arg(machine, owner, "bind-address"))
     };
     let (owner, args) = (
         ArgOwner::ApiServer,
@@ -181,8 +180,10 @@ fn first_clash(all: &[Socket], machine: Option<&NodeName>) -> Option<Clash> {
     Some((moved.path.as_deref().unwrap_or("spec").to_owned(), message))
 }
 
-/// Whether a patch may change the command line of a component, which is then not known here.
-fn has_patched_args(machine: &Machine, owner: ArgOwner) -> bool {
+/// Whether a patch may set or remove a flag of a component, whose value is then not known here. Seedbed renders all flags
+/// in `command`, so `args` can only add some.
+fn has_patched_arg(machine: &Machine, owner: ArgOwner, flag: &str) -> bool {
+    let names_flag = |words: &Value| owner.flag_name(&words.to_string()).contains(flag);
     let patches = machine.patches.iter();
     let mut own = patches.filter(|patch| patch.target == owner.patch_target());
     own.any(|patch| match &patch.change {
@@ -191,14 +192,19 @@ fn has_patched_args(machine: &Machine, owner: ArgOwner) -> bool {
                 .as_array()
                 .into_iter()
                 .flatten();
-            containers.any(|one| one.get("command").is_some() || one.get("args").is_some())
+            containers.any(|one| one.get("command").is_some() || names_flag(&one["args"]))
         }
         PatchChange::Json(operations) => {
-            let is_inside = |operation: &PatchOperation| {
+            let may_change = |operation: &PatchOperation| {
                 let path = operation.path().as_str();
-                path.contains("/command") || path.contains("/args")
+                match operation {
+                    PatchOperation::Add(add) => {
+                        path.ends_with("/command") || names_flag(&add.value)
+                    }
+                    _ => path.contains("/command") || path.contains("/args"),
+                }
             };
-            patch.change.sets("/spec/containers/0") || operations.iter().any(is_inside)
+            patch.change.sets("/spec/containers/0") || operations.iter().any(may_change)
         }
     })
 }
@@ -219,10 +225,12 @@ fn etcd(all: &mut Vec<Socket>, path: &str, args: &[Arg], machine: &Machine) {
         ("listen-metrics-urls", &[local], 2381),
         ("listen-client-http-urls", &[], 0),
     ];
-    let is_patched = has_patched_args(machine, ArgOwner::Etcd);
-    // No patch may take away the places of clients and peers.
-    let known = if is_patched { &lists[..2] } else { &lists[..] };
-    for &(list, defaults, port) in known {
+    for (list, defaults, port) in lists {
+        let is_patched = has_patched_arg(machine, ArgOwner::Etcd, list);
+        // No patch may take away the places of clients and peers.
+        if is_patched && asked_port(list).is_none() {
+            continue;
+        }
         let Some(urls) = last_value(args, list).filter(|_| !is_patched) else {
             all.extend(
                 defaults
@@ -231,14 +239,9 @@ fn etcd(all: &mut Vec<Socket>, path: &str, args: &[Arg], machine: &Machine) {
             );
             continue;
         };
-        let of_tcp = urls.split(',').filter(|url| url.trim().starts_with("http"));
-        all.extend(of_tcp.filter_map(|url| {
-            let place = Listener::of(url)?;
-            let port = place.port.filter(|port| *port != 0)?;
-            Some(Socket {
-                path: Some(path.to_owned()),
-                ..Socket::new("etcd", list, place.address, port)
-            })
+        all.extend(sockets(urls).map(|at| Socket {
+            path: Some(path.to_owned()),
+            ..Socket::new("etcd", list, at.ip(), at.port())
         }));
     }
 }

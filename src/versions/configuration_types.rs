@@ -4,6 +4,7 @@ use std::sync::LazyLock;
 
 use serde_json::Value;
 
+use super::flags::SIMILAR;
 use crate::domain::{is_go_duration, show, untrusted};
 
 /// Types by kind of file and name of the field: `string`, `bool`, `int32`, `int64`, `float` or `duration`; a list with the
@@ -12,6 +13,17 @@ use crate::domain::{is_go_duration, show, untrusted};
 const TABLE: &str = include_str!("configuration_types.json");
 
 static TYPES: LazyLock<Value> = LazyLock::new(|| serde_json::from_str(TABLE).unwrap_or_default());
+
+/// Fields that the table lacks, because other Go packages define their types.
+const UNTYPED: [&str; 7] = [
+    "apiVersion",
+    "clientConnection",
+    "kind",
+    "limits",
+    "logging",
+    "registerWithTaints",
+    "tracing",
+];
 
 const INT32_MAX: i64 = i32::MAX as i64;
 
@@ -115,6 +127,64 @@ fn compare(field: String, expected: &Value, given: &Value, found: &mut Vec<Misfi
         found.push(Misfit { field, message });
     } else if let Some(message) = out_of_range(&field, expected, given) {
         found.push(Misfit { field, message });
+    }
+}
+
+/// The paths of the fields in a file of this kind that no supported release has, each with a name of similar spelling.
+pub(crate) fn unlisted_fields<'a>(
+    kind: &str,
+    fields: impl IntoIterator<Item = (&'a String, &'a Value)>,
+) -> Vec<(String, Option<&'static str>)> {
+    let (types, mut found): (&'static Value, _) = (&TYPES[kind], Vec::new());
+    for (name, value) in fields {
+        look_up("", (name, value), types, &mut found);
+    }
+    found
+}
+
+/// `types` are the fields that may stand at `prefix`.
+fn look_up(
+    prefix: &str,
+    (name, given): (&String, &Value),
+    types: &'static Value,
+    found: &mut Vec<(String, Option<&'static str>)>,
+) {
+    let Some(known) = types.as_object() else {
+        return;
+    };
+    if known.contains_key("*") || UNTYPED.contains(&name.as_str()) {
+        return;
+    }
+    let path = format!("{prefix}{name}");
+    match (known.get(name), given) {
+        (None, _) => {
+            let lower = name.to_lowercase();
+            let alike = known.keys().map(|other| {
+                (
+                    strsim::jaro_winkler(&other.to_lowercase(), &lower),
+                    other.as_str(),
+                )
+            });
+            let best = alike.max_by(|(a, _), (b, _)| a.total_cmp(b));
+            found.push((
+                path,
+                best.filter(|(score, _)| *score > SIMILAR)
+                    .map(|(_, other)| other),
+            ));
+        }
+        (Some(expected), Value::Object(fields)) => {
+            for field in fields {
+                look_up(&format!("{path}."), field, expected, found);
+            }
+        }
+        (Some(expected), Value::Array(elements)) => {
+            for (index, element) in elements.iter().enumerate() {
+                for field in element.as_object().into_iter().flatten() {
+                    look_up(&format!("{path}[{index}]."), field, &expected[0], found);
+                }
+            }
+        }
+        _ => {}
     }
 }
 

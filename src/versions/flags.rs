@@ -16,7 +16,7 @@ const NEEDS: &str = "gate-needs";
 /// Like [`GATES`], for kubeadm's own feature gates.
 const KUBEADM_GATES: &str = "kubeadm-gate";
 /// A name counts as a misspelling of another above this similarity (`strsim::jaro_winkler`, 0 to 1).
-const SIMILAR: f64 = 0.9;
+pub(super) const SIMILAR: f64 = 0.9;
 
 struct Flag {
     program: &'static str,

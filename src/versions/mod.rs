@@ -22,7 +22,7 @@ mod v1_35;
 mod v1_36;
 mod v1_37;
 
-pub(crate) use configuration_types::{field_range, misfits};
+pub(crate) use configuration_types::{field_range, misfits, unlisted_fields};
 pub use etcd::{etcd_keeps_users_apart, etcd_minor, etcd_release, etcd_upgrade_fault};
 pub use flags::{UnknownFlag, flag_type, gate_lock, kubeadm_gate_lock, lacking_gates};
 pub use images::{
@@ -31,7 +31,8 @@ pub use images::{
 };
 pub use release::{ArgumentOrder, Release};
 pub use releases::{
-    UnsupportedVersion, dropped_resources, newest, newest_known, release, supported_minors,
+    UnsupportedVersion, dropped_resources, newest, newest_known, newest_of, release,
+    supported_minors,
 };
 pub use upgrade::{
     KUBELETS_BEHIND, Oldest, UpgradeStep, kubelet_version, newer_etcd, upgrade_steps, version_now,

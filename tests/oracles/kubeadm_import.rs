@@ -111,7 +111,7 @@ fn compare(sample: &Sample, documents: &[Value]) {
         notes,
         problems,
     } = translation.unwrap_or_else(|error| panic!("{name}: {error}"));
-    let unknown = notes.iter().find(|note| note.contains("unknown"));
+    let unknown = notes.iter().find(|note| note.contains(": unknown"));
     assert_eq!(unknown, None, "{name}");
     assert!(problems.is_empty(), "{name}: {problems:#?}");
     // As if a user had applied the manifest.

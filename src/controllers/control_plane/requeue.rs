@@ -9,6 +9,7 @@ use crate::conditions::{READY, UP_TO_DATE, is_true};
 use crate::controllers::machine_secrets::plan::Blocked;
 use crate::controllers::requeue::{pause, requeue_stalled};
 use crate::crd::{ControlPlaneStatus, RolloutPhase};
+use crate::domain::{CaKeyPlacement, ControlPlane};
 
 /// Requeue time of a control plane that is ready.
 const SETTLED: Duration = Duration::from_secs(30);
@@ -55,15 +56,34 @@ pub fn requeue(facts: &Facts<'_>, status: &ControlPlaneStatus, stable_for: Durat
     match (phase, next.and_then(|next| next.closed.as_ref())) {
         (Some(RolloutPhase::Rolling), _) => pause(Duration::from_secs(2), stable_for),
         (Some(RolloutPhase::AwaitingWindow), Some(closed)) => SETTLED.min(closed.lasts(facts.now)),
-        (None | Some(RolloutPhase::Idle), _) if is_calm => RESTING,
+        (None | Some(RolloutPhase::Idle), _) if is_calm => calm_pause(&resolved.control_plane),
         _ => SETTLED,
+    }
+}
+
+/// Without CA keys on machines, the probe also signs certificates, and kubelets wait for those.
+fn calm_pause(control_plane: &ControlPlane) -> Duration {
+    if control_plane.ca_keys_on_nodes == CaKeyPlacement::None {
+        SETTLED
+    } else {
+        RESTING
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::pki::fixture;
     use crate::rollout::ANSWER_PERIOD;
+
+    #[test]
+    fn an_operator_that_signs_for_kubelets_does_not_rest() {
+        let mut control_plane = fixture::control_plane(1);
+        control_plane.ca_keys_on_nodes = CaKeyPlacement::All;
+        assert_eq!(calm_pause(&control_plane), RESTING);
+        control_plane.ca_keys_on_nodes = CaKeyPlacement::None;
+        assert_eq!(calm_pause(&control_plane), SETTLED);
+    }
 
     #[test]
     fn no_report_gets_older_than_a_minute() {

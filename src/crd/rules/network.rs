@@ -9,7 +9,7 @@ pub fn endpoint_host() -> Rule {
         format!(
             "isIP(self) ? ip.isCanonical(self) && ip(self).isGlobalUnicast() : self.matches('^{DNS}$') && !self.matches('^[0-9.]+$')"
         ),
-        "host must be a lower-case DNS name or an IP address that clients can reach, without port, for example api.example.net",
+        "host must be a lower-case DNS name or an IP address that clients can reach, without port, for example api.example.net; for a proxy on every machine, write localhost",
     )
 }
 

@@ -12,34 +12,60 @@ use crate::domain::{Cidr, show};
 use crate::manifests::arg_needs::{election_fault, read_by, unconfigured_plugin};
 use crate::manifests::args::last_value;
 use crate::manifests::forbidden::{ArgOwner, rival_args};
-use crate::manifests::listeners::{Listener, asked_port, listeners, port_twice, serves};
+use crate::manifests::listeners::{
+    Listener, asked_port, listeners, overlap, port_twice, serves, sockets,
+};
 use crate::manifests::node_masks::node_mask_faults;
 use crate::manifests::volumes::Volumes;
+use crate::versions::flag_type;
 
 /// Checks that the component starts, and answers its probes and clients. `before` is its container without patches.
 pub(super) fn starts(owner: ArgOwner, before: &Container, after: &Container) -> Result<(), String> {
     let (rendered, args) = (args(owner, before), args(owner, after));
-    // A variable that is no flag's value may turn into any flag, and override the others.
-    let is_any_flag = |word: &String| {
-        let name = word.split('=').next().unwrap_or_default();
-        has_variable(name) && !args.iter().any(|arg| arg.value == *word)
-    };
-    let fault = if words(after).any(is_any_flag) {
-        None
-    } else {
-        rival(owner, &args)
-            .or_else(|| unconfigured_plugin(&args))
-            .or_else(|| file_fault(owner, &args, before, after))
-            .or_else(|| probes(after).find_map(|probe| unanswered(&args, before, after, probe)))
-            .or_else(|| match owner {
-                ArgOwner::ApiServer => bound_elsewhere(&args),
-                ArgOwner::ControllerManager => node_masks(&args),
-                ArgOwner::Etcd => member_fault(&rendered, &args),
-                ArgOwner::Scheduler | ArgOwner::Kubelet => None,
-            })
-    };
-    let fault = fault.or_else(|| reserved_change(owner, &rendered, &args));
+    let fault = rival(owner, &args)
+        .or_else(|| unconfigured_plugin(&args))
+        .or_else(|| file_fault(owner, &args, before, after))
+        .or_else(|| probes(after).find_map(|probe| unanswered(&args, before, after, probe)))
+        .or_else(|| match owner {
+            ArgOwner::ApiServer => bound_elsewhere(&args),
+            ArgOwner::ControllerManager => node_masks(&args),
+            ArgOwner::Etcd => member_fault(&rendered, &args).or_else(|| shared_port(&args)),
+            ArgOwner::Scheduler | ArgOwner::Kubelet => None,
+        })
+        .or_else(|| reserved_change(owner, &rendered, &args));
     fault.map_or(Ok(()), Err)
+}
+
+/// Checks that the component takes the same words for flags and values as the other checks do. `minor` is its minor release.
+pub(super) fn unambiguous(
+    owner: ArgOwner,
+    minor: Option<u32>,
+    container: &Container,
+) -> Result<(), String> {
+    let program = owner.program();
+    let mut all = words(container).peekable();
+    while let Some(word) = all.next() {
+        if has_variable(word.split('=').next().unwrap_or_default()) {
+            return Err(format!(
+                "{} may turn into any flag, also one that must not be set; write --flag=$(VAR), with a variable only in the value",
+                show(word)
+            ));
+        }
+        let lacks_value = word.starts_with('-') && !word.contains('=');
+        let Some(value) = all.next_if(|next| lacks_value && !next.starts_with('-')) else {
+            continue;
+        };
+        let name = owner.flag_name(word.trim_start_matches('-'));
+        let kind = minor.and_then(|minor| flag_type(program, minor, &name).ok().flatten());
+        if kind == Some("bool") {
+            return Err(format!(
+                "{name} is followed by {}, but a boolean flag takes no separate word, so {program} does not start; write \
+                 --{name}=true or --{name}=false",
+                show(value)
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// The command line.
@@ -157,6 +183,29 @@ fn member_fault(rendered: &[Arg], args: &[Arg]) -> Option<String> {
             "{list} lacks https://{lost}, where etcd is asked; add it"
         ))
     })
+}
+
+/// A port that two of etcd's lists of URLs want.
+fn shared_port(args: &[Arg]) -> Option<String> {
+    let lists = [
+        "listen-client-urls",
+        "listen-peer-urls",
+        "listen-metrics-urls",
+        "listen-client-http-urls",
+    ];
+    let mut earlier: Vec<(&str, SocketAddr)> = Vec::new();
+    for list in lists {
+        let urls = last_value(args, list).unwrap_or_default();
+        for at in sockets(urls) {
+            if let Some((other, taken)) = earlier.iter().find(|(_, taken)| overlap(at, *taken)) {
+                return Some(format!(
+                    "{list} has {at}, but {other} has {taken}, so etcd does not start; choose a free port"
+                ));
+            }
+        }
+        earlier.extend(sockets(urls).map(|at| (list, at)));
+    }
+    None
 }
 
 /// A file that the component cannot read, or a log that it cannot write.

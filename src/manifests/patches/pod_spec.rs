@@ -298,8 +298,14 @@ fn resources(given: Option<&mut ResourceRequirements>) -> Result<(), String> {
 
 fn quantity(what: &str, amount: &mut Quantity) -> Result<(), String> {
     let Some(text) = canonical(&amount.0) else {
+        let examples = match what {
+            "cpu" => "500m or 2",
+            "divisor" => "1m or 1Mi",
+            _ if what.contains('/') => "1 or 2",
+            _ => "512Mi or 2Gi",
+        };
         return Err(format!(
-            "{} is {}, which is no quantity; write it as 500m or 512Mi",
+            "{} is {}, which is no quantity; write it as {examples}",
             show(what),
             show(&amount.0)
         ));

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
 use serde_json::Value;
 
-use super::command_line::{has_variable, starts, words};
+use super::command_line::{has_variable, starts, unambiguous, words};
 use super::pod_spec::{check, component, normalize};
 use super::validation::validate;
 use super::{patched, stays, typed};
@@ -76,6 +76,7 @@ pub(in crate::manifests) fn patched_pod(
             check(rendered, spec)?;
             let (before, after) = (component(rendered, rendered)?, component(rendered, spec)?);
             arguments(owner, before, after)?;
+            unambiguous(owner, minor, after)?;
             known(owner, minor, before, after)?;
             if owner == ArgOwner::Etcd {
                 keeps_data(rendered, spec)?;

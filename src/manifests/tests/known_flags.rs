@@ -19,7 +19,7 @@ fn an_argument_that_ends_a_program_is_named_with_what_to_write() {
             37,
             "enable-admission-plugins",
             "NodeRestriction,PodSecurityPolicy",
-            ".value: \"PodSecurityPolicy\" is not an admission plugin of kube-apiserver v1.37; write PodSecurity",
+            ".value: \"PodSecurityPolicy\" is not an admission plugin of kube-apiserver v1.37 (v1.25 has dropped it); remove it",
         ),
         (
             ArgOwner::ApiServer,

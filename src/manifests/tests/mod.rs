@@ -8,6 +8,7 @@ mod known_flags;
 mod kubeconfigs;
 pub(crate) mod kubelet;
 pub(crate) mod patch_limits;
+mod patch_messages;
 mod patches;
 mod patches_that_run;
 mod pods;

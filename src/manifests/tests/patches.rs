@@ -179,7 +179,7 @@ const WRONG: &[(PatchTarget, &str, &str)] = &[
     (
         PatchTarget::KubeScheduler,
         "spec: {containers: [{name: kube-scheduler, resources: {limits: {cpu: much}}}]}",
-        "\"cpu\" is \"much\", which is no quantity",
+        "\"cpu\" is \"much\", which is no quantity; write it as 500m or 2",
     ),
     (
         PatchTarget::KubeScheduler,

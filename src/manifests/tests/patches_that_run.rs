@@ -208,6 +208,17 @@ fn patched_arguments_follow_the_rules_of_extra_args() {
             "the same port",
         ),
         ("metrics", "https://0.0.0.0:2381", "without TLS"),
+        (
+            "metrics",
+            "http://127.0.0.1:2381,http://127.0.0.1:2379",
+            "but listen-client-urls has 127.0.0.1:2379",
+        ),
+        ("metrics", "http://127.0.0.1:2381,http://127.0.0.1:2380", ""),
+        (
+            "client-http",
+            "https://0.0.0.0:2380",
+            "but listen-peer-urls has 198.18.0.11:2380",
+        ),
     ] {
         let fields = format!("args: ['--listen-{list}-urls={urls}']");
         assert_faults(&[("etcd", fields.as_str(), wanted)]);
@@ -290,7 +301,11 @@ fn a_variable_hides_only_the_value_of_its_own_argument() {
         ),
         (API_SERVER, "'--bind-address=$(A)', '--v=$(B)'", ""),
         (API_SERVER, "'--audit-policy-file=/$(A)/a.yaml'", ""),
-        (API_SERVER, "--bind-address=127.0.0.1, '--v=2', '$(A)'", ""),
+        (API_SERVER, "--v, '$(A)'", ""),
+        (API_SERVER, "'$(A)'", "write --flag=$(VAR)"),
+        (API_SERVER, "'--v=$(A)', '$(A)'", "write --flag=$(VAR)"),
+        (API_SERVER, "'--$(A)=a'", "write --flag=$(VAR)"),
+        (API_SERVER, "--profiling, '$(A)'", "no separate word"),
         ("etcd", "'--listen-peer-urls=https://$(A):2380'", ""),
     ] {
         let fields = format!("args: [{words}]");
@@ -312,5 +327,46 @@ fn a_patched_field_needs_a_release_of_kubernetes_that_has_it() {
         assert_eq!(on("v1.35.0"), "");
         let found = on("v1.34.0");
         assert!(found.contains("needs Kubernetes v1.35,"), "{found}");
+    }
+}
+
+#[test]
+fn a_boolean_flag_takes_no_separate_word() {
+    assert_faults(&[
+        (
+            API_SERVER,
+            "args: [--allow-privileged, 'true']",
+            "write --allow-privileged=true or ",
+        ),
+        (API_SERVER, "args: [--allow-privileged, --v, '2']", ""),
+        (
+            "etcd",
+            "args: [--client-cert-auth, 'true']",
+            "so etcd does not start",
+        ),
+    ]);
+}
+
+#[test]
+fn a_static_pod_that_cannot_keep_running_is_refused() {
+    let non_root = "securityContext: {runAsNonRoot: true, runAsUser: 0}";
+    let with = |field: &str| {
+        format!("{non_root}, containers: [{{name: etcd, securityContext: {{{field}}}}}]")
+    };
+    let (as_user, as_root) = (with("runAsUser: 1"), with("runAsNonRoot: false"));
+    let own_policy = "restartPolicy: Never, containers: [{name: etcd, restartPolicy: Always}]";
+    for (fields, wanted) in [
+        ("restartPolicy: Never", "spec.restartPolicy is Never"),
+        ("restartPolicy: Always", ""),
+        (own_policy, ""),
+        ("activeDeadlineSeconds: 60", "must keep running"),
+        (non_root, "\"etcd\" runAsNonRoot true and runAsUser 0"),
+        (as_user.as_str(), ""),
+        (as_root.as_str(), ""),
+    ] {
+        let patch = format!("spec: {{{fields}}}");
+        let found = fault(&json!({"patches": [{"target": "etcd", "patch": patch}]}));
+        let is_right = found.contains(wanted) && found.is_empty() == wanted.is_empty();
+        assert!(is_right, "{fields}: {found}");
     }
 }

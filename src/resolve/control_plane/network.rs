@@ -180,7 +180,15 @@ pub fn endpoint(
         return None;
     };
     let host_path = "spec.endpoint.host";
-    if given.host.parse::<IpAddr>().is_ok() {
+    if let Ok(parsed) = given.host.parse::<IpAddr>() {
+        if parsed.is_loopback() {
+            let message = format!(
+                "{parsed} is a loopback address; give an address that clients can reach, or localhost if every machine \
+                 runs a proxy in front of all API servers"
+            );
+            checker.invalid(host_path, message);
+            return None;
+        }
         let address = fields::address(checker, host_path, &given.host)?;
         outside(
             checker,

@@ -37,12 +37,12 @@ fn idle(control_plane: &ControlPlane) -> BTreeMap<&str, &'static str> {
         }
     }
     if control_plane.kube_proxy.disabled {
-        let fault = "there is none with kubeProxy.disabled; remove one of the two";
+        let fault = "kube-proxy is not installed, because kubeProxy.disabled is true; remove the patch, or that field";
         let patches = &control_plane.kube_proxy.patches;
         idle.extend(of(PatchTarget::KubeProxyDaemonSet, patches, fault));
     }
     if control_plane.core_dns.disabled {
-        let fault = "there is none with coreDNS.disabled; remove one of the two";
+        let fault = "CoreDNS is not installed, because coreDNS.disabled is true; remove the patch, or that field";
         let patches = &control_plane.core_dns.patches;
         idle.extend(of(PatchTarget::CoreDnsDeployment, patches, fault));
     }

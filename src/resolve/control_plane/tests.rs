@@ -15,6 +15,7 @@ mod feature_gates;
 mod ip_families;
 mod patches;
 mod settings;
+mod suggestions;
 mod upgrade;
 mod wrong;
 

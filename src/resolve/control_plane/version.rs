@@ -2,9 +2,11 @@
 
 use super::rollout::is_in_place;
 use crate::crd::{ControlPlane, ControlPlaneSpec};
-use crate::domain::{KubeVersion, Problem};
+use crate::domain::{KubeVersion, Problem, show};
 use crate::resolve::fields::Checker;
-use crate::versions::{Oldest, UpgradeStep, newer_etcd, release, upgrade_steps, version_now};
+use crate::versions::{
+    Oldest, UpgradeStep, newer_etcd, newest_of, release, upgrade_steps, version_now,
+};
 
 /// The versions that machines get until they run `spec.version`.
 #[derive(Clone, Debug)]
@@ -47,7 +49,7 @@ fn oldest_version(object: &ControlPlane) -> Option<KubeVersion> {
 /// Determines the versions. Refuses unsupported releases, and a downgrade to an earlier minor release.
 fn found(checker: &mut Checker, object: &ControlPlane) -> Option<Versions> {
     let (path, spec) = ("spec.version", &object.spec);
-    let wanted = checker.take(path, spec.version.parse::<KubeVersion>())?;
+    let wanted = checker.take(path, parsed(&spec.version))?;
     checker.take(path, release(wanted))?;
     let oldest = oldest_version(object);
     let published = object.status.as_ref();
@@ -69,6 +71,20 @@ fn found(checker: &mut Checker, object: &ControlPlane) -> Option<Versions> {
         wanted,
         later: upgrade_steps(&now, oldest, wanted, is_in_place(spec)),
         now,
+    })
+}
+
+/// For a text such as `stable-1.36`, the error suggests a release of that minor.
+fn parsed(text: &str) -> Result<KubeVersion, String> {
+    text.parse::<KubeVersion>().map_err(|error| {
+        let rest = text.split_once("1.").map_or("", |(_, rest)| rest);
+        match rest.parse::<u32>().ok().and_then(newest_of) {
+            Some(newest) => format!(
+                "{} is not an exact release; write it as {newest}",
+                show(text)
+            ),
+            None => error.to_string(),
+        }
     })
 }
 

@@ -8,7 +8,7 @@ use super::{
     image_tag, sans,
 };
 use crate::crd::{Arg, EtcdSource, NodeLoss};
-use crate::domain::{EtcdMembers, is_below};
+use crate::domain::{EtcdMembers, is_below, show};
 use crate::manifests::{ArgOwner, election_fault};
 use crate::versions::{etcd_image, etcd_minor};
 
@@ -41,9 +41,13 @@ pub fn etcd_members(
             image_tag(checker, &at("imageTag"), tag);
             // Earlier releases do not know the rendered flags, and do not start.
             if etcd_minor(tag).is_some_and(|minor| minor < 6) {
+                let fix = match &given.image_repository {
+                    // It may lack the default tag.
+                    Some(own) => format!("choose a tag of 3.6.0 or later that {} has", show(own)),
+                    None => "choose 3.6.0 or later, or remove it".to_owned(),
+                };
                 let message = format!(
-                    "{tag} is older than etcd 3.6, and does not start with the arguments that Seedbed gives members; \
-                     choose 3.6.0 or later, or remove it"
+                    "{tag} is older than etcd 3.6, and does not start with the arguments that Seedbed gives members; {fix}"
                 );
                 checker.invalid(at("imageTag"), message);
             }

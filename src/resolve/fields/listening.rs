@@ -201,6 +201,9 @@ mod tests {
         let expected = "spec.etcd.extraArgs: listen-metrics-urls has 0.0.0.0 and 127.0.0.1 with the same port, so etcd does not \
                         start; keep 0.0.0.0 only";
         assert_eq!(found, [expected]);
+        let metrics = "http://0.0.0.0:2399,http://0.0.0.0:2381,http://127.0.0.1:2381";
+        let found = problems(&json!({"etcd": args("listen-metrics-urls", metrics)}));
+        assert_eq!(found, [expected]);
         let metrics = "http://127.0.0.1:2381,http://0.0.0.0:2399";
         let found = problems(&json!({"etcd": args("listen-metrics-urls", metrics)}));
         assert_eq!(found, [""; 0]);

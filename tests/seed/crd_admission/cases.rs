@@ -173,7 +173,7 @@ pub const CASES: &[Case] = &[
     case("cp", "scale", "to five", "5", ""),
     // Version.
     case("cp", "create", "no version", r#"{"spec.version": null}"#, "spec.version & Required"),
-    case("cp", "create", "a minor", r#"{"spec.version": "v1.37"}"#, "spec.version & exact release & v1.37.1"),
+    case("cp", "create", "a minor", r#"{"spec.version": "v1.37"}"#, "spec.version & exact release & v1.37."),
     case("cp", "create", "without v", r#"{"spec.version": "1.37.1"}"#, "spec.version & exact release"),
     case("cp", "create", "a pre-release", r#"{"spec.version": "v1.37.1-rc.0"}"#, "spec.version & exact release"),
     case("cp", "create", "an old minor", r#"{"spec.version": "v1.30.2"}"#, "spec.version & v1.37.x"),
@@ -221,7 +221,7 @@ pub const CASES: &[Case] = &[
     case("cp", "create", "an upper-case endpoint", r#"{"spec.endpoint.host": "API.example.net"}"#, "spec.endpoint.host & lower-case DNS name"),
     case("cp", "create", "an endpoint with port", r#"{"spec.endpoint.host": "api.example.net:6443"}"#, "spec.endpoint.host & without port"),
     case("cp", "create", "an endpoint that is a broken address", r#"{"spec.endpoint.host": "10.0.0.256"}"#, "spec.endpoint.host & IP address"),
-    case("cp", "create", "a loopback endpoint", r#"{"spec.endpoint.host": "127.0.0.1"}"#, "spec.endpoint.host & that clients can reach"),
+    case("cp", "create", "a loopback endpoint", r#"{"spec.endpoint.host": "127.0.0.1"}"#, "spec.endpoint.host & that clients can reach & localhost"),
     case("cp", "create", "an endpoint in the default service range", r#"{"spec.endpoint.host": "10.103.97.2"}"#, "endpoint.host must lie outside"),
     case("cp", "create", "an endpoint in the pod range", r#"{"spec.endpoint.host": "192.168.1.245", "spec.network": {"podCIDRs": ["192.168.0.0/16"]}}"#, "endpoint.host must lie outside"),
     // Ranges.

@@ -8,7 +8,7 @@ use super::resources::{RESOURCES, pod_resources};
 use super::rule::Rule::{self, Any, Between, Fixed, Needed, Object, OneOf, OrEmpty, Text};
 use super::rule::{GATED, NEEDLESS, POSITIVE, elements, first, is_set, text};
 use super::scheduling::{AFFINITY, SPREAD, TOLERATION, spreads};
-use super::security::{POD_SECURITY, namespaces, sysctls};
+use super::security::{POD_SECURITY, namespaces, non_root, sysctls};
 use super::texts::{ADDRESS, DNS_LABEL, DNS_NAME, LABEL_KEY, NOT_EMPTY, is_word};
 use super::volumes::VOLUME;
 
@@ -66,6 +66,7 @@ const SPEC: Rule = Object(
         lifetimes,
         name_servers,
         namespaces,
+        non_root,
         pod_resources,
         spreads,
         sysctls,
@@ -130,12 +131,25 @@ fn name_servers(spec: &Value) -> Option<String> {
     )])
 }
 
-/// `serviceAccount` is the old name of `serviceAccountName`.
 fn static_pod(pod: &Value) -> Option<String> {
-    first(&[(
-        text(&pod["spec"]["serviceAccount"]).is_some(),
-        ".spec.serviceAccount refers to an object of the API, which a static pod cannot; remove it",
-    )])
+    let spec = &pod["spec"];
+    // A container's own policy overrides that of its pod.
+    let has_policies = elements(&spec["containers"]).all(|one| is_set(&one["restartPolicy"]));
+    first(&[
+        // The old name of `serviceAccountName`.
+        (
+            text(&spec["serviceAccount"]).is_some(),
+            ".spec.serviceAccount refers to an object of the API, which a static pod cannot; remove it",
+        ),
+        (
+            spec["restartPolicy"] == "Never" && !has_policies,
+            ".spec.restartPolicy is Never, so a container that ends stays down; remove it",
+        ),
+        (
+            is_set(&spec["activeDeadlineSeconds"]),
+            ".spec.activeDeadlineSeconds is set, but this pod must keep running; remove it",
+        ),
+    ])
 }
 
 fn template(given: &Value) -> Option<String> {

@@ -9,7 +9,7 @@ use crate::domain::{is_qualified_name, show};
 
 pub(super) const RESOURCES: Rule = Object(
     &[("claims", NEEDLESS), ("limits requests", Other(amounts))],
-    &[within_limits, huge_pages],
+    &[tiny_memory, within_limits, huge_pages],
 );
 
 /// The resources of which a container may request less than its limit.
@@ -51,6 +51,17 @@ fn amounts(mapping: &Value) -> Option<String> {
         };
         (amount(given)? % step != 0.0)
             .then(|| format!("[{name}] is {given}; give a whole number of pages or devices"))
+    })
+}
+
+/// The API accepts such a limit, but no process starts with less than a page. Zero means no limit.
+fn tiny_memory(resources: &Value) -> Option<String> {
+    let limit = resources["limits"]["memory"].as_str()?;
+    let bytes = thousandths(limit)? / 1000.0;
+    (bytes > 0.0 && bytes < 4096.0).then(|| {
+        format!(
+            " limits memory to {limit}, which is {bytes} bytes, so nothing can start; write it as 512Mi or 2Gi"
+        )
     })
 }
 

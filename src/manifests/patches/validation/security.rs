@@ -99,6 +99,22 @@ pub(super) fn sysctls(spec: &Value) -> Option<String> {
     of_machine.or_else(|| twice("sysctl", names()))
 }
 
+/// A container that the kubelet does not start, although the API accepts it. Its own settings override those of the pod.
+pub(super) fn non_root(spec: &Value) -> Option<String> {
+    let root = all_containers(spec).find(|one| {
+        let setting = |field: &str| {
+            let own = one["securityContext"].get(field);
+            own.or(spec["securityContext"].get(field))
+        };
+        setting("runAsNonRoot").and_then(Value::as_bool) == Some(true)
+            && setting("runAsUser").and_then(Value::as_i64) == Some(0)
+    })?;
+    Some(format!(
+        " gives container {} runAsNonRoot true and runAsUser 0, so the kubelet does not start it; change one of the two",
+        show(text(&root["name"]).unwrap_or_default())
+    ))
+}
+
 /// Checks which namespaces a pod shares with its machine.
 pub(super) fn namespaces(spec: &Value) -> Option<String> {
     let has_own_users = spec["hostUsers"] == false;

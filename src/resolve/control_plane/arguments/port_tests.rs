@@ -79,6 +79,30 @@ fn what_can_listen_side_by_side_is_accepted() {
 }
 
 #[test]
+fn a_patch_hides_only_the_ports_that_it_may_move() {
+    let add =
+        |word: &str| format!("[{{op: add, path: /spec/containers/0/command/-, value: '{word}'}}]");
+    let set = |word: &str| format!("spec: {{containers: [{{name: etcd, args: ['{word}']}}]}}");
+    let (other, moved) = (
+        "--log-level=warn",
+        "--listen-metrics-urls=http://127.0.0.1:2381",
+    );
+    let remove = "[{op: remove, path: /spec/containers/0/command/20}]";
+    for (kind, patch, is_refused) in [
+        ("JSON", add(other), true),
+        ("Strategic", set(other), true),
+        ("JSON", add(moved), false),
+        ("Strategic", set(moved), false),
+        ("JSON", remove.to_owned(), false),
+    ] {
+        let mut spec = metrics("http://127.0.0.1:2381,http://127.0.0.1:6443");
+        spec["patches"] = json!([{"target": "etcd", "type": kind, "patch": patch}]);
+        let found = problems(&spec);
+        assert_eq!(found.len(), usize::from(is_refused), "{patch}: {found:?}");
+    }
+}
+
+#[test]
 fn machines_of_etcd_and_workers_are_checked_too() {
     let object = minimal::etcd_cluster(json!({"spec": kubelet("healthz-port", "2379")}));
     let found = etcd_cluster::resolve(&object, &ReferencedData::default());

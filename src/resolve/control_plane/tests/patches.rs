@@ -57,14 +57,14 @@ fn a_patch_without_anything_to_change_is_refused() {
             "corednsdeployment",
             ("/spec/coreDNS", json!({"disabled": true})),
             "spec.patches[0].target",
-            "coreDNS.disabled; remove one of the two",
+            "coreDNS.disabled is true; remove the patch",
         ),
         (
             "/spec/patches",
             "kubeproxydaemonset",
             ("/spec/kubeProxy", json!({"disabled": true})),
             "spec.patches[0].target",
-            "kubeProxy.disabled; remove one of the two",
+            "kubeProxy.disabled is true; remove the patch",
         ),
     ] {
         let found = problems(&[(patches, patch(target, "{}")), more]);
@@ -123,4 +123,12 @@ fn only_a_patch_that_sets_them_takes_replicas_from_the_cluster() {
     let other = "spec: {template: {spec: {priorityClassName: a}}}";
     assert_eq!(live_wins(other), (json!(2), &["/spec/replicas"][..]));
     assert_eq!(live_wins("spec: {replicas: 2}"), (json!(2), &[][..]));
+}
+
+#[test]
+fn a_patch_of_another_kind_of_object_is_refused_with_the_field() {
+    let other = patch("corednsdeployment", "{apiVersion: v1, kind: ConfigMap}");
+    let found = problems(&[("/spec/patches", other)]);
+    let wanted = "apiVersion is \"v1\", but the target has apps/v1";
+    assert!(found[0].message.contains(wanted), "{}", found[0]);
 }
