@@ -7,7 +7,7 @@ use super::{MANAGER, Machine, PKI, manifest, now};
 use crate::agent::journal::Journal;
 use crate::agent::restart::{begin, beside, next, note};
 use crate::agent::scan;
-use crate::machine::{Change, NodeFile};
+use crate::machine::{Change, MachineSpec, NodeFile};
 
 const SCHEDULER: &str = "/etc/kubernetes/manifests/kube-scheduler.yaml";
 
@@ -19,9 +19,9 @@ fn restarting() -> Machine {
     fs::set_permissions(machine.place(SCHEDULER), fs::Permissions::from_mode(0o600)).unwrap();
     let journal = Journal::new(machine.report().files);
     journal.write(&settings.state).unwrap();
-    let mut wanted = super::spec(&[(MANAGER, "new")]);
-    let scheduler = NodeFile::new(SCHEDULER, 0o600, manifest("new"));
-    wanted.files.push(scheduler);
+    let mut files = super::spec(&[(MANAGER, "new")]).files;
+    files.push(NodeFile::new(SCHEDULER, 0o600, manifest("new")));
+    let wanted = MachineSpec::new(files, [], PKI);
     let lacking = scan(settings).unwrap().restarting(&wanted.seen_files(PKI));
     let change = Change {
         restart: Some("first".to_owned()),
