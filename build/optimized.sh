@@ -6,8 +6,7 @@ cd "$(dirname "$0")/.."
 
 # Keep paths of the build machine out of the binary: they are private, and differ between machines.
 RUSTFLAGS="--remap-path-prefix=$PWD=/seedbed --remap-path-prefix=${CARGO_HOME:-$HOME/.cargo}=/cargo"
-# A panic aborts, and a backtrace has no names without symbols, so nothing needs the index of the unwind tables: 0.2 MB.
-RUSTFLAGS="$RUSTFLAGS -C link-arg=-Wl,--no-eh-frame-hdr"
+RUSTFLAGS="$RUSTFLAGS -C link-arg=-Wl,--no-eh-frame-hdr,-T,$PWD/build/no-unwinding.ld"
 # Packed relocations save 0.7 MB. They need glibc 2.36, as in the image.
 export RUSTFLAGS="$RUSTFLAGS -C link-arg=-Wl,-z,pack-relative-relocs"
 exec cargo build --locked --release "$@"
