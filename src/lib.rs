@@ -25,7 +25,7 @@
 //! | [`etcd`] | what an etcd member says of itself; changes of membership, users and roles | |
 //! | [`kube_ext`] | the seed's fenced client, and calls to API servers that cope with whatever others have written: read, apply, delete, events, size limits | |
 //! | [`runtime`] | settings, start-up check, lease, clock, health, metrics, logs, stop | |
-//! | [`yaml`] | YAML exactly as client-go writes it | yes |
+//! | [`yaml`] | YAML exactly as client-go writes it, and as kubectl reads it | yes |
 //!
 //! A pure room decides and never acts: it has no client, no clock, no randomness and no async code.
 //! `tests/offline/layout.rs` checks this, and `ARCHITECTURE.md` says how the rooms work together.

@@ -7,6 +7,7 @@ use kube::{Client, Config};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
+use super::pause;
 use crate::bounds::Bound;
 use crate::machine::{PodProbe, RestartStep};
 
@@ -49,6 +50,10 @@ pub(super) async fn wait<K: Future<Output = ()>>(
             let gate = Gate::new(probe);
             watch(step, probe, || gate.check(), free).await
         }
+        None if *step == RestartStep::Pause => {
+            sleep(pause::LENGTH).await;
+            Ok(())
+        }
         None if matches!(step, RestartStep::Write(_)) || step.readies_kubelet() => Ok(()),
         None => {
             // A patch has removed its probes, so that nothing can be checked.
@@ -84,7 +89,10 @@ async fn watch<F: Future<Output = PodState>, K: Future<Output = ()>>(
     free: impl Fn() -> K,
 ) -> Result<(), String> {
     let (pod, is_stopped) = match step {
-        RestartStep::Write(_) | RestartStep::Fetch(_) | RestartStep::Installed(_) => return Ok(()),
+        RestartStep::Write(_)
+        | RestartStep::Fetch(_)
+        | RestartStep::Installed(_)
+        | RestartStep::Pause => return Ok(()),
         RestartStep::Stop(pod) => (pod.name(), true),
         RestartStep::Restart(pod) => (pod.name(), false),
         RestartStep::Kubelet { .. } => ("kubelet", false),

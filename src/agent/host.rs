@@ -174,7 +174,10 @@ pub(super) fn carry_out(step: &RestartStep) -> Result<(), String> {
         RestartStep::Kubelet { ends_pods } => {
             restart_kubelet(*ends_pods, systemctl, static_pods::end)
         }
-        RestartStep::Write(_) | RestartStep::Stop(_) | RestartStep::Restart(_) => Ok(()),
+        RestartStep::Write(_)
+        | RestartStep::Stop(_)
+        | RestartStep::Pause
+        | RestartStep::Restart(_) => Ok(()),
     }
 }
 

@@ -2,9 +2,10 @@
 //!
 //! The operator is its only client (`tls`). `report` reads the machine's files. `changes` replaces files that are reloaded, and
 //! `restart` those that static pods or the kubelet read at start. Both write through `disk` and record their progress in
-//! `journal`. `steps` takes a restart from step to step, and `gates` waits until each has taken effect. No pod can restart its
-//! own kubelet, so another process of this program does that on the host (`host`). Only that process runs commands, fetches a
-//! kubelet (`program`, `image`), ends static pods (`static_pods`) and notices a kubelet that does not start (`crash_loop`).
+//! `journal`. `steps` takes a restart from step to step, and `gates` waits until each has taken effect. `pause` has the
+//! steps for an API server whose etcd member is removed. No pod can restart its own kubelet, so another process of this
+//! program does that on the host (`host`). Only that process runs commands, fetches a kubelet (`program`, `image`), ends
+//! static pods (`static_pods`) and notices a kubelet that does not start (`crash_loop`).
 //!
 //! The agent never reveals the content of a file, never writes a file that `machine` does not list, and connects to nothing but
 //! the static pods of its machine. A new verb gets its route here, a file of its own, and its type in `machine`, which the
@@ -17,6 +18,7 @@ mod gates;
 mod host;
 mod image;
 mod journal;
+mod pause;
 mod program;
 mod report;
 mod restart;
@@ -261,7 +263,10 @@ async fn get_report(
 
 /// The present state of this machine.
 fn scan(settings: &Settings) -> Result<MachineReport, TooManyFiles> {
-    let (files, journal) = changes::known(settings)?;
+    let (mut files, journal) = changes::known(settings)?;
+    if let Some(restart) = journal.restarting() {
+        pause::with_manifest(restart, &mut files);
+    }
     let (is_busy, now) = (journal.restarting().is_some(), Clock::system().now());
     Ok(MachineReport {
         machine: settings.machine.clone(),

@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use super::Settings;
 use super::changes::{self, ChangeError};
 use super::journal::{Journal, Replaced, Restart};
-use super::{disk, host, program};
+use super::{disk, host, pause, program};
 use crate::machine::{
     Change, KUBELET_CONFIG, KUBELET_FLAGS, MachinePod, PodProbe, Refusal, ReportedFile,
     RestartStep, kubelet_probe, needed_steps, new_in_manifest, pod_probe, says_the_same,
@@ -27,12 +27,10 @@ pub(super) fn begin(
     now: Timestamp,
 ) -> Result<(), ChangeError> {
     let mut journal = changes::resume(settings)?;
-    if journal
-        .restart
-        .as_ref()
-        .is_some_and(|last| last.name == name)
+    if let Some(last) = &mut journal.restart
+        && (last.name == name || change.pauses_api_server && pause::extend(last, name))
     {
-        return Ok(());
+        return Ok(journal.write(&settings.state)?);
     }
     let found = changes::check(settings, change, &journal, now)?;
     let old = |path: &str| -> Result<ReportedFile, Refusal> {
@@ -49,6 +47,7 @@ pub(super) fn begin(
     }
     let has_api_server = old(&MachinePod::ApiServer.manifest()).is_ok();
     let steps = match &change.kubelet {
+        None if change.pauses_api_server && files.is_empty() => pause::steps(),
         None => {
             let is_same = |path: &str| {
                 let old = disk::read(Path::new(path));
@@ -154,7 +153,7 @@ pub(super) fn next(
             unless_edited(&path, restart.put(&path)?)?;
             probe(*pod, settings)
         }
-        RestartStep::Fetch(_) | RestartStep::Installed(_) => None,
+        RestartStep::Fetch(_) | RestartStep::Installed(_) | RestartStep::Pause => None,
         RestartStep::Kubelet { .. } => {
             for path in restart.of_kubelet() {
                 unless_edited(path, restart.put(path)?)?;

@@ -3,6 +3,8 @@
 use std::io::{self, Read};
 use std::path::Path;
 
+use serde::de::IgnoredAny;
+
 use crate::bounds::Bound;
 
 /// What to call the file in a message.
@@ -25,4 +27,31 @@ pub(super) fn read(path: &Path, limit: Bound) -> io::Result<Vec<u8>> {
             .read_to_end(&mut input)?;
     }
     Ok(input)
+}
+
+/// Decodes a file as kubectl does: UTF-16 if a byte order mark says so, as with PowerShell, and otherwise UTF-8.
+pub(super) fn text(bytes: Vec<u8>) -> Option<String> {
+    let unit = match bytes[..] {
+        [0xff, 0xfe, ..] => u16::from_le_bytes,
+        [0xfe, 0xff, ..] => u16::from_be_bytes,
+        _ => return String::from_utf8(bytes).ok(),
+    };
+    let (pairs, []) = bytes[2..].as_chunks() else {
+        return None;
+    };
+    let decoded = char::decode_utf16(pairs.iter().copied().map(unit));
+    decoded.collect::<Result<_, _>>().ok()
+}
+
+/// Turns JSON objects in a row, as `jq` prints them, into documents of YAML. `None`: the text is something else.
+pub(super) fn separate_json(text: &str) -> Option<String> {
+    let text = Some(text.trim_start()).filter(|text| text.starts_with('{'))?;
+    let mut objects = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
+    let (mut documents, mut done) = (Vec::new(), 0);
+    while let Some(object) = objects.next() {
+        object.ok()?;
+        documents.push(text.get(done..objects.byte_offset())?.trim_start());
+        done = objects.byte_offset();
+    }
+    (documents.len() > 1).then(|| documents.join("\n---\n"))
 }

@@ -30,7 +30,7 @@ pub(super) enum ManifestError {
     Read(String, #[source] std::io::Error),
     #[error("{0} has more than {limit} bytes; split it into several files", limit = Bound::ManifestBytes.limit())]
     TooLarge(String),
-    #[error("{0} is not UTF-8")]
+    #[error("{0} is neither UTF-8 nor UTF-16")]
     NotText(String),
     #[error("{0} is not YAML")]
     NotYaml(String, #[source] Box<serde_saphyr::Error>),
@@ -234,7 +234,8 @@ fn documents(name: &str, text: Vec<u8>) -> Result<Vec<Value>, ManifestError> {
     if text.len() > Bound::ManifestBytes.limit() {
         return Err(ManifestError::TooLarge(name.to_owned()));
     }
-    let text = String::from_utf8(text).map_err(|_| ManifestError::NotText(name.to_owned()))?;
+    let text = input::text(text).ok_or_else(|| ManifestError::NotText(name.to_owned()))?;
+    let text = input::separate_json(&text).unwrap_or(text);
     let mut options = yaml::bounded();
     if let Some(budget) = &mut options.budget {
         // An inventory has more nodes than a patch.

@@ -46,6 +46,8 @@ events! {
     /// A machine got new certificates or other files through its agent. The note names them, and says whether static pods or
     /// the kubelet restart for them.
     FilesReplaced = Normal "Renewing" on "ControlPlane, EtcdCluster, NodePool"
+    /// The agent of a machine stops its API server, because its etcd member is about to be removed.
+    ApiServerStopped = Normal "Stopping" on "ControlPlane"
     /// Somebody had edited files of a machine, and its agent gets Seedbed's again, as `rollout.driftPolicy` says. The note names
     /// the files.
     EditsOverwritten = Normal "Restoring" on "ControlPlane, EtcdCluster, NodePool"

@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use kube::{Client, Resource};
 
+use super::agent_events::events;
 use super::agent_status::has_other_time;
 use super::context::Context;
 use super::error::Error;
@@ -14,7 +15,6 @@ use super::fair_limit::Permit;
 use super::memory::{Expiring, Watched};
 use super::own_certificates::OWN_RENEWAL;
 use crate::bounds::Bound;
-use crate::conditions::EventReason;
 use crate::domain::{Agent, AgentServer, HostPort, Machine, NodeName, untrusted};
 use crate::kube_ext::call::{CallError, within};
 use crate::machine::{Account, Accounts, Change, MachineReport, Wanted};
@@ -99,9 +99,7 @@ impl AgentTrust {
         let request = http::Request::post("/v1/changes").body(change.to_json());
         let namespace = object.meta().namespace.as_deref().unwrap_or_default();
         self.call(agent, false, request, namespace, context).await?;
-        let replaced = EventReason::FilesReplaced.event(replaced(change));
-        let overwritten = overwritten(change).map(|note| EventReason::EditsOverwritten.event(note));
-        for event in [Some(replaced), overwritten].into_iter().flatten() {
+        for event in events(change) {
             context.events.publish(object, &event).await;
         }
         Ok(())
@@ -269,7 +267,7 @@ impl Agents<'_> {
         }
     }
 
-    /// Sends a machine files that need a restart, or another kubelet, if there are any. Returns why
+    /// Sends a machine files that need a restart, another kubelet or a pause, if there is any. Returns why
     /// its agent refuses, for people.
     pub async fn restart<K>(
         &self,
@@ -280,7 +278,8 @@ impl Agents<'_> {
     where
         K: Resource<DynamicType = ()>,
     {
-        let is_something = !change.files.is_empty() || change.kubelet.is_some();
+        let is_something =
+            !change.files.is_empty() || change.kubelet.is_some() || change.pauses_api_server;
         let machine = self.machine_of(change).filter(|_| is_something)?;
         let given = self.give(object, machine, change, permit);
         given.await.err()
@@ -318,29 +317,6 @@ impl Agents<'_> {
     }
 }
 
-/// Describes the files that a machine got, and what restarts for them.
-fn replaced(change: &Change) -> String {
-    let how = match (&change.restart, &change.kubelet) {
-        (None, _) => "without a restart",
-        (Some(_), None) => "and restarts static pods",
-        (Some(_), Some(_)) => "and restarts its kubelet",
-    };
-    let kubelets = change.kubelet.iter();
-    let new = kubelets.filter(|kubelet| kubelet.from != kubelet.to);
-    let programs = new.map(|kubelet| format!("kubelet {}", kubelet.to));
-    let news: Vec<String> = change.files.keys().cloned().chain(programs).collect();
-    let (name, news) = (&change.machine, news.join(", "));
-    format!("{name} has new files, {how}: {news}")
-}
-
-/// Describes the edited files that were overwritten on a machine; `None` if there were none.
-fn overwritten(change: &Change) -> Option<String> {
-    let edited: Vec<&str> = change.overwrites.iter().map(String::as_str).collect();
-    let (name, edited) = (&change.machine, edited.join(", "));
-    (!edited.is_empty())
-        .then(|| format!("{name} gets Seedbed's files again that somebody had edited: {edited}"))
-}
-
 /// Why an agent refuses a request, if it has answered. Kept per machine until the next call, so it is shortened.
 fn said(error: &CallError) -> Option<String> {
     let CallError::Api(error) = error else {
@@ -357,23 +333,6 @@ pub(crate) mod tests {
     use kube::core::Status;
 
     use super::*;
-    use crate::machine::{LackingFile, MachineSpec};
-
-    #[test]
-    fn who_has_edited_a_file_is_told_that_it_was_overwritten() {
-        let [mine, other] = ["/etc/a", "/etc/b"].map(LackingFile::old);
-        let mine = LackingFile {
-            overwrites: Some(0),
-            ..mine
-        };
-        let told = |files: &[LackingFile]| {
-            let change = Change::new("cp-1", files, &MachineSpec::default());
-            overwritten(&change)
-        };
-        assert_eq!(told(std::slice::from_ref(&other)), None);
-        let text = told(&[mine, other]).unwrap();
-        assert!(text.ends_with("had edited: /etc/a"), "{text}");
-    }
 
     /// Asks an agent that never answers, for the table of bounds.
     pub async fn of_a_silent_agent(client: Client) {

@@ -10,10 +10,12 @@
 //!   EtcdClusters both publish), `write_status` and `unreadable` (status).
 //! - What saves requests and rendering: `secret_index`, `unchanged`, `workload_cache`. The `memory` of each kind
 //!   has what is remembered of an object.
-//! - Machines: `agents` (calls to them), `agent_status` (what a status says about them), `served_certificates`.
+//! - Machines: `agents` (calls to them), `agent_status` and `agent_events` (what people are told about them),
+//!   `served_certificates`.
 //! - Workload clusters: `kubelet_signer` (signs for kubelets), `known_pools`, `own_certificates`.
 //! - What all reconciles share: `context`.
 
+mod agent_events;
 mod agent_status;
 mod agents;
 pub mod context;

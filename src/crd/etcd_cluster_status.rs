@@ -362,6 +362,13 @@ pub struct PendingOperation {
     pub message: Option<String>,
 }
 
+impl PendingOperation {
+    /// Whether this is a removal that waits for the API server on its machine to stop.
+    pub fn is_delayed(&self) -> bool {
+        self.kind == "Remove" && self.attempts == Some(0)
+    }
+}
+
 /// A decision, with the facts behind it.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]

@@ -1,4 +1,4 @@
-//! Size and depth of JSON values, and the objects of a List.
+//! Size and depth of JSON values, the elements of a list, and the objects of a List.
 
 use serde::Serialize;
 use serde_json::Value;
@@ -58,15 +58,30 @@ pub fn weight(object: &impl Serialize) -> usize {
     }
 }
 
-/// The objects of a document: `kubectl get` prints several as the items of one List.
+/// The elements of a list; none if the value is no list.
+pub fn elements(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+/// The objects of a document: `kubectl get` prints several as the items of one List, and an API server as those of a
+/// `SecretList`, where they may have no kind of their own.
 pub fn list_items(mut document: Value) -> Vec<Value> {
-    if document["kind"] != "List" {
+    let kind = document["kind"]
+        .as_str()
+        .and_then(|kind| kind.strip_suffix("List"));
+    let Some(kind) = kind.map(Value::from) else {
         return vec![document];
+    };
+    let Value::Array(mut items) = document["items"].take() else {
+        return Vec::new();
+    };
+    for item in items.iter_mut().filter_map(Value::as_object_mut) {
+        if !item.contains_key("kind") && !item.contains_key("apiVersion") {
+            item.insert("kind".to_owned(), kind.clone());
+            item.insert("apiVersion".to_owned(), document["apiVersion"].clone());
+        }
     }
-    match document["items"].take() {
-        Value::Array(items) => items,
-        _ => Vec::new(),
-    }
+    items
 }
 
 #[cfg(test)]

@@ -40,7 +40,7 @@ pub use etcd::{
 pub use etcd_id::{ClusterId, EtcdIdError, MemberId};
 pub use failure_domains::{neighbours, spread};
 pub use hash::{hex, sha256_hex};
-pub use json::{depth, json_len, list_items, values, weight};
+pub use json::{depth, elements, json_len, list_items, values, weight};
 pub use keyspace::{
     Access, AccessCall, AccessQuestion, COMPACTION_KEY, Grant, Keyspace, Permission, ROOT,
 };

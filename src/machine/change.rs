@@ -65,6 +65,9 @@ pub struct Change {
     /// Set if the kubelet restarts. `None`: only static pods do, if anything.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubelet: Option<KubeletChange>,
+    /// The API server stops for a while, because its etcd member is about to be removed. Such a change has no files.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub pauses_api_server: bool,
     /// Paths of edited files that the change may overwrite.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub overwrites: BTreeSet<String>,
@@ -260,8 +263,18 @@ impl Change {
             machine: machine.to_owned(),
             restart: None,
             kubelet: None,
+            pauses_api_server: false,
             overwrites: edited.map(|file| file.path.clone()).collect(),
             files: files.collect(),
+        }
+    }
+
+    /// The change of this `name` that stops the API server of a machine for a while.
+    pub fn pause(machine: &str, name: String) -> Self {
+        Self {
+            restart: Some(name),
+            pauses_api_server: true,
+            ..Self::new(machine, &[], &MachineSpec::default())
         }
     }
 

@@ -16,6 +16,8 @@ pub enum RestartStep {
     Write(Vec<String>),
     /// Remove the manifest of a pod, and wait until the pod has ended.
     Stop(MachinePod),
+    /// Leave a pod that has ended away for a while.
+    Pause,
     /// Put the manifest of a pod in place, new or old, and wait until the pod answers.
     Restart(MachinePod),
     /// Fetch the kubelet of this release, and stage it beside the present one.
@@ -50,6 +52,7 @@ impl fmt::Display for RestartStep {
         match self {
             Self::Write(paths) => write!(f, "write {}", paths.join(", ")),
             Self::Stop(pod) => write!(f, "stop {}", pod.name()),
+            Self::Pause => f.write_str("pause"),
             Self::Restart(pod) => write!(f, "restart {}", pod.name()),
             Self::Fetch(version) => write!(f, "fetch kubelet {version}"),
             Self::Installed(version) => write!(f, "use installed kubelet {version}"),
@@ -211,7 +214,8 @@ mod tests {
                         written.push(pod.manifest());
                         restarted.push(pod);
                     }
-                    RestartStep::Fetch(_)
+                    RestartStep::Pause
+                    | RestartStep::Fetch(_)
                     | RestartStep::Installed(_)
                     | RestartStep::Kubelet { .. } => panic!("{paths:?}"),
                 }

@@ -29,14 +29,14 @@ pub const LOCAL_CRI_SOCKET: &str = "NodeLocalCRISocket";
 #[derive(Clone, Copy)]
 pub(crate) struct Host<'a> {
     /// `None`: the operating system's hostname is the Node's name.
-    name: Option<&'a str>,
+    pub(super) name: Option<&'a str>,
     hostname: Option<&'a str>,
     pub(super) cri_socket: &'a str,
     resolv_conf: Option<&'a str>,
-    extra_args: &'a [Arg],
+    pub(super) extra_args: &'a [Arg],
     /// Taints that the Node registers with.
     register_with: &'a [Taint],
-    patches: &'a [Arc<Patch>],
+    pub(super) patches: &'a [Arc<Patch>],
     /// It starts static pods of Seedbed, and nobody approves its requests for serving certificates.
     pub(super) is_control_plane: bool,
 }

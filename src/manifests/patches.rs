@@ -2,10 +2,12 @@
 //!
 //! `strategic` merges. `pod_spec`, `validation` and `command_line` check that the patched pod runs.
 //! `static_pod`, `extra_args_only` and `addon` refuse changes that patches must not make.
+//! `outcome` is for checks that compare several patched objects.
 
 mod addon;
 mod command_line;
 mod extra_args_only;
+mod outcome;
 mod pod_spec;
 mod quantity;
 mod static_pod;
@@ -27,6 +29,7 @@ use crate::domain::{Patch, PatchChange, json_len, show, unknown_fields, untruste
 use crate::versions::misfits;
 
 pub use addon::{patched_daemon_set, patched_deployment};
+pub(super) use outcome::{Outcome, flags_of, named};
 pub(crate) use quantity::canonical as canonical_quantity;
 pub(super) use static_pod::patched_pod;
 pub use strategic::{MERGE_KEYS, MergeKeys, strategic_merge};

@@ -1,21 +1,25 @@
 //! Every port of a machine that a program listens on, and two programs that want the same one.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+mod kube_proxy;
+mod static_pods;
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-use json_patch::PatchOperation;
 use serde_json::Value;
 
 use super::args::last_value;
+use super::etcd;
 use super::forbidden::ArgOwner;
-use super::kubelet::{machine_configuration, standalone_configuration};
-use super::listeners::{asked_port, overlap, sockets};
+use super::kubelet::{Host, machine_configuration, standalone_configuration};
+use super::listeners::overlap;
 use super::settings::{Settings, overrides};
-use crate::crd::{Arg, PatchTarget};
+use crate::crd::PatchTarget;
 use crate::domain::{
-    Agent, Cidr, ControlPlane, EtcdCluster, Kubelet, Machine, NodeName, Patch, PatchChange, Worker,
+    Agent, ControlPlane, EtcdCluster, InitialCluster, Kubelet, Machine, Patch, Profile, Worker,
 };
 use crate::versions::{ArgumentOrder, newest, release};
+use static_pods::StaticPods;
 
 const EVERYWHERE: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 const LOOPBACK: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -33,7 +37,18 @@ const KUBELET_FIELDS: [&str; 6] = [
 /// A path in the spec, and what is wrong there.
 type Clash = (String, String);
 
+/// How a patch of a pod moves a socket.
+#[derive(Clone)]
+struct Move {
+    /// Path of the patch in the spec.
+    patch: String,
+    flag: &'static str,
+    /// Where the program has the same port without patches.
+    from: Option<SocketAddr>,
+}
+
 /// Where a program listens.
+#[derive(Clone)]
 struct Socket {
     program: &'static str,
     /// The field or argument that chooses the port.
@@ -41,6 +56,7 @@ struct Socket {
     at: SocketAddr,
     /// Where the spec has that setting; `None`: it has nothing to change.
     path: Option<String>,
+    moved: Option<Move>,
     /// The program works without this port, and only logs that it is taken.
     is_optional: bool,
 }
@@ -52,6 +68,7 @@ impl Socket {
             setting,
             at: SocketAddr::new(address, port),
             path: None,
+            moved: None,
             is_optional: false,
         }
     }
@@ -62,24 +79,37 @@ impl Socket {
             // `port_twice` reports a clash within one list.
             && (self.program, self.setting) != (other.program, other.setting)
     }
+
+    /// The move without which this socket would be clear of the other one.
+    fn move_onto(&self, other: &Self) -> Option<&Move> {
+        let moved = self.moved.as_ref()?;
+        let was_clear = moved.from.is_none_or(|from| !overlap(from, other.at));
+        was_clear.then_some(moved)
+    }
 }
 
-/// The first port that two programs of a control-plane machine want.
-pub(crate) fn control_plane_clash(cluster: &ControlPlane, machine: &Machine) -> Option<Clash> {
-    let bound = |owner: ArgOwner, args: &[Arg], default: IpAddr| {
-        let address = last_value(args, "bind-address").map_or(Ok(default), str::parse);
-        address
-            .ok()
-            .filter(|_| !has_patched_arg(machine, owner, "bind-address"))
-    };
+/// The first port that two programs of a control-plane machine or spare want. `daemon_set` renders kube-proxy's DaemonSet
+/// with an image, without patches.
+pub(crate) fn control_plane_clash(
+    cluster: &ControlPlane,
+    daemon_set: fn(&str) -> Value,
+) -> Option<Clash> {
+    let proxy = kube_proxy::sockets(cluster, daemon_set);
+    let mut machines = cluster.machines.iter().chain(&cluster.spares);
+    machines.find_map(|machine| machine_clash(cluster, machine, &proxy))
+}
+
+fn machine_clash(cluster: &ControlPlane, machine: &Machine, proxy: &[Socket]) -> Option<Clash> {
+    let render = |owner: ArgOwner| static_pods::rendered(cluster, machine, owner);
+    let pods = StaticPods::of(machine, &render);
     let (owner, args) = (
         ArgOwner::ApiServer,
         &cluster.api_server.component.extra_args,
     );
+    let api_server = |at: IpAddr| Socket::new(owner.program(), "bindPort", at, machine.bind_port);
+    let known = pods.bound(owner, args, api_server(EVERYWHERE));
     // No patch may take it away from the machine's address.
-    let address = bound(owner, args, EVERYWHERE).unwrap_or(machine.address);
-    let api_server = Socket::new(owner.program(), "bindPort", address, machine.bind_port);
-    let mut all = vec![api_server];
+    let mut all = vec![known.unwrap_or_else(|| api_server(machine.address))];
     for (owner, component, port) in [
         (
             ArgOwner::ControllerManager,
@@ -88,125 +118,91 @@ pub(crate) fn control_plane_clash(cluster: &ControlPlane, machine: &Machine) -> 
         ),
         (ArgOwner::Scheduler, &cluster.scheduler, 10259),
     ] {
-        let address = bound(owner, &component.extra_args, LOOPBACK);
-        all.extend(address.map(|at| Socket::new(owner.program(), "secure-port", at, port)));
+        let usual = Socket::new(owner.program(), "secure-port", LOOPBACK, port);
+        all.extend(pods.bound(owner, &component.extra_args, usual));
     }
     all.extend(agent(cluster.agent.as_ref(), machine.address));
     if let Some(members) = cluster.etcd.stacked() {
-        etcd(
-            &mut all,
-            "spec.etcd.extraArgs",
-            &members.extra_args,
-            machine,
-        );
+        pods.etcd(&mut all, "spec.etcd.extraArgs", &members.extra_args);
     }
-    kube_proxy(&mut all, cluster);
-    let kubelet = KubeletOf {
-        shared: &cluster.kubelet,
-        name: Some(&machine.name),
-        args: &machine.kubelet_extra_args,
-        patches: &machine.patches,
-        order: release(cluster.version).ok()?.argument_order,
-        address: EVERYWHERE,
-    };
-    kubelet.add(&mut all, || {
-        machine_configuration(cluster, machine.into()).ok()
-    });
-    first_clash(&all, kubelet.name)
+    all.extend_from_slice(proxy);
+    node_clash(all, cluster, machine.into()).or_else(|| pods.declared_twice())
 }
 
-/// The same for a worker. `cluster` has the settings of its pool.
-pub(crate) fn worker_clash(cluster: &ControlPlane, worker: &Worker) -> Option<Clash> {
-    let mut all = Vec::new();
-    kube_proxy(&mut all, cluster);
-    all.extend(agent(cluster.agent.as_ref(), EVERYWHERE));
-    let kubelet = KubeletOf {
-        shared: &cluster.kubelet,
-        name: worker.name.as_ref(),
-        args: &worker.kubelet_extra_args,
-        patches: &worker.patches,
-        order: release(cluster.version).ok()?.argument_order,
-        address: EVERYWHERE,
-    };
-    kubelet.add(&mut all, || {
-        machine_configuration(cluster, worker.into()).ok()
-    });
-    first_clash(&all, kubelet.name)
+/// The same for workers. `cluster` has the settings of their pool.
+pub(crate) fn worker_clash(
+    cluster: &ControlPlane,
+    workers: &[Worker],
+    daemon_set: fn(&str) -> Value,
+) -> Option<Clash> {
+    let mut shared = kube_proxy::sockets(cluster, daemon_set);
+    // The patches of kube-proxy have no path in the spec of a pool.
+    for socket in &mut shared {
+        socket.moved = None;
+    }
+    shared.extend(agent(cluster.agent.as_ref(), EVERYWHERE));
+    workers
+        .iter()
+        .find_map(|worker| node_clash(shared.clone(), cluster, worker.into()))
 }
 
 /// The same for a machine that runs only etcd.
 pub(crate) fn etcd_machine_clash(cluster: &EtcdCluster, machine: &Machine) -> Option<Clash> {
+    let (members, order) = (&cluster.members, newest().argument_order);
+    let render = |owner: ArgOwner| {
+        if owner != ArgOwner::Etcd {
+            return None;
+        }
+        let (folder, alone) = (&cluster.certificates_dir, InitialCluster::alone(machine));
+        etcd::pod(members, folder, machine, &alone, order, Profile::Standard).ok()
+    };
     let mut all = Vec::new();
     all.extend(agent(cluster.agent.as_ref(), machine.address));
-    etcd(
-        &mut all,
-        "spec.extraArgs",
-        &cluster.members.extra_args,
-        machine,
-    );
-    let kubelet = KubeletOf {
-        shared: &cluster.kubelet,
-        name: Some(&machine.name),
-        args: &machine.kubelet_extra_args,
-        patches: &machine.patches,
-        order: newest().argument_order,
-        address: LOOPBACK,
-    };
-    kubelet.add(&mut all, || {
-        standalone_configuration(cluster, machine.into()).ok()
-    });
-    first_clash(&all, kubelet.name)
+    StaticPods::of(machine, &render).etcd(&mut all, "spec.extraArgs", &members.extra_args);
+    let host = Host::from(machine);
+    let kubelet = KubeletOf::new(&cluster.kubelet, host, order, LOOPBACK);
+    kubelet.add(&mut all, &|| standalone_configuration(cluster, host).ok());
+    first_clash(&all, host.name)
 }
 
-/// Names the later of two sockets, unless the spec says nothing about it.
-fn first_clash(all: &[Socket], machine: Option<&NodeName>) -> Option<Clash> {
-    let (moved, other) = all.iter().enumerate().find_map(|(index, later)| {
+/// The first clash among `all` and the kubelet of a Node.
+fn node_clash(mut all: Vec<Socket>, cluster: &ControlPlane, host: Host<'_>) -> Option<Clash> {
+    let order = release(cluster.version).ok()?.argument_order;
+    let kubelet = KubeletOf::new(&cluster.kubelet, host, order, EVERYWHERE);
+    kubelet.add(&mut all, &|| machine_configuration(cluster, host).ok());
+    first_clash(&all, host.name)
+}
+
+/// Names the socket that a patch moves onto another. Otherwise the later of the two, unless the spec says nothing about it.
+fn first_clash(all: &[Socket], machine: Option<&str>) -> Option<Clash> {
+    let (named, other) = all.iter().enumerate().find_map(|(index, later)| {
         let earlier = all[..index].iter().find(|one| one.clashes_with(later))?;
-        Some(match later.path {
-            Some(_) => (later, earlier),
-            None => (earlier, later),
+        let is_later = later.move_onto(earlier).is_some()
+            || (later.path.is_some() && earlier.move_onto(later).is_none());
+        Some(if is_later {
+            (later, earlier)
+        } else {
+            (earlier, later)
         })
     })?;
+    let (path, setting) = match named.move_onto(other) {
+        Some(moved) => (moved.patch.as_str(), moved.flag),
+        None => (named.path.as_deref().unwrap_or("spec"), named.setting),
+    };
+    let fix = match setting {
+        "bind-address" => "another address, or a free port for the other program",
+        _ => "a free port",
+    };
     let message = format!(
-        "{} has {} listen at {} on {}, but {} listens at {} ({}), so one of them fails; choose a free port",
-        moved.setting,
-        moved.program,
-        moved.at,
-        machine.map_or("each machine", |name| name.as_str()),
+        "{setting} has {} listen at {} on {}, but {} listens at {} ({}), so one of them fails; choose {fix}",
+        named.program,
+        named.at,
+        machine.unwrap_or("each machine"),
         other.program,
         other.at,
         other.setting
     );
-    Some((moved.path.as_deref().unwrap_or("spec").to_owned(), message))
-}
-
-/// Whether a patch may set or remove a flag of a component, whose value is then not known here. Seedbed renders all flags
-/// in `command`, so `args` can only add some.
-fn has_patched_arg(machine: &Machine, owner: ArgOwner, flag: &str) -> bool {
-    let names_flag = |words: &Value| owner.flag_name(&words.to_string()).contains(flag);
-    let patches = machine.patches.iter();
-    let mut own = patches.filter(|patch| patch.target == owner.patch_target());
-    own.any(|patch| match &patch.change {
-        PatchChange::Strategic(change) | PatchChange::Merge(change) => {
-            let mut containers = change["spec"]["containers"]
-                .as_array()
-                .into_iter()
-                .flatten();
-            containers.any(|one| one.get("command").is_some() || names_flag(&one["args"]))
-        }
-        PatchChange::Json(operations) => {
-            let may_change = |operation: &PatchOperation| {
-                let path = operation.path().as_str();
-                match operation {
-                    PatchOperation::Add(add) => {
-                        path.ends_with("/command") || names_flag(&add.value)
-                    }
-                    _ => path.contains("/command") || path.contains("/args"),
-                }
-            };
-            patch.change.sets("/spec/containers/0") || operations.iter().any(may_change)
-        }
-    })
+    Some((path.to_owned(), message))
 }
 
 fn agent(agent: Option<&Agent>, address: IpAddr) -> Option<Socket> {
@@ -216,89 +212,27 @@ fn agent(agent: Option<&Agent>, address: IpAddr) -> Option<Socket> {
     })
 }
 
-/// Adds the sockets of a member whose `args` are at `path` in the spec.
-fn etcd(all: &mut Vec<Socket>, path: &str, args: &[Arg], machine: &Machine) {
-    let (own, local) = (machine.address, machine.loopback());
-    let lists: [(&str, &[IpAddr], u16); 4] = [
-        ("listen-client-urls", &[local, own], 2379),
-        ("listen-peer-urls", &[own], 2380),
-        ("listen-metrics-urls", &[local], 2381),
-        ("listen-client-http-urls", &[], 0),
-    ];
-    for (list, defaults, port) in lists {
-        let is_patched = has_patched_arg(machine, ArgOwner::Etcd, list);
-        // No patch may take away the places of clients and peers.
-        if is_patched && asked_port(list).is_none() {
-            continue;
-        }
-        let Some(urls) = last_value(args, list).filter(|_| !is_patched) else {
-            all.extend(
-                defaults
-                    .iter()
-                    .map(|at| Socket::new("etcd", list, *at, port)),
-            );
-            continue;
-        };
-        all.extend(sockets(urls).map(|at| Socket {
-            path: Some(path.to_owned()),
-            ..Socket::new("etcd", list, at.ip(), at.port())
-        }));
-    }
-}
-
-fn kube_proxy(all: &mut Vec<Socket>, cluster: &ControlPlane) {
-    let proxy = &cluster.kube_proxy;
-    // A patch may keep it off this machine.
-    if proxy.disabled || !proxy.patches.is_empty() {
-        return;
-    }
-    let text = |field: &str| {
-        proxy
-            .config
-            .get(field)?
-            .as_str()
-            .filter(|text| !text.is_empty())
-    };
-    let is_ipv6 = match text("bindAddress") {
-        Some(address) => address.contains(':'),
-        None => cluster.service_cidrs.first().is_some_and(Cidr::is_ipv6),
-    };
-    let local = if is_ipv6 {
-        IpAddr::V6(Ipv6Addr::LOCALHOST)
-    } else {
-        LOOPBACK
-    };
-    for (field, address, port) in [
-        ("healthzBindAddress", EVERYWHERE, 10256),
-        ("metricsBindAddress", local, 10249),
-    ] {
-        let given = text(field);
-        let at = given.map_or(Some(SocketAddr::new(address, port)), |given| {
-            let without_port = given.parse().map(|address| SocketAddr::new(address, port));
-            without_port.or_else(|_| given.parse()).ok()
-        });
-        all.extend(at.filter(|at| at.port() != 0).map(|at| Socket {
-            path: given.map(|_| "spec.kubeProxy.config".to_owned()),
-            is_optional: proxy.config.get("bindAddressHardFail") != Some(&Value::Bool(true)),
-            ..Socket::new("kube-proxy", field, at.ip(), at.port())
-        }));
-    }
-}
-
 /// The settings of one machine's kubelet.
 struct KubeletOf<'a> {
     shared: &'a Kubelet,
-    name: Option<&'a NodeName>,
-    args: &'a [Arg],
-    patches: &'a [Arc<Patch>],
+    host: Host<'a>,
     order: ArgumentOrder,
     /// The default of field `address`.
     address: IpAddr,
 }
 
-impl KubeletOf<'_> {
+impl<'a> KubeletOf<'a> {
+    fn new(shared: &'a Kubelet, host: Host<'a>, order: ArgumentOrder, address: IpAddr) -> Self {
+        Self {
+            shared,
+            host,
+            order,
+            address,
+        }
+    }
+
     /// Adds its sockets. `patched` renders its configuration, which is costly, and needed only if a patch moves a socket.
-    fn add(&self, all: &mut Vec<Socket>, patched: impl FnOnce() -> Option<Value>) {
+    fn add(&self, all: &mut Vec<Socket>, patched: &dyn Fn() -> Option<Value>) {
         let fields = KUBELET_FIELDS.map(|pointer| pointer.trim_start_matches('/'));
         let file = if fields.iter().any(|field| self.patch_of(field).is_some()) {
             patched()
@@ -312,7 +246,7 @@ impl KubeletOf<'_> {
         // A patch that cannot be applied is reported elsewhere.
         let Some(file) = file else { return };
         let shared = overrides(&self.shared.extra_args, self.order);
-        let own = overrides(self.args, self.order);
+        let own = overrides(self.host.extra_args, self.order);
         let settings = Settings {
             file: &file,
             overrides: &[&shared, &own],
@@ -353,7 +287,7 @@ impl KubeletOf<'_> {
         let pointer = KUBELET_FIELDS
             .into_iter()
             .find(|pointer| pointer[1..] == *field)?;
-        self.patches.iter().rfind(|patch| {
+        self.host.patches.iter().rfind(|patch| {
             patch.target == PatchTarget::KubeletConfiguration && patch.change.sets(pointer)
         })
     }
@@ -361,7 +295,8 @@ impl KubeletOf<'_> {
     /// Where the spec sets a field. `flag` is the argument that overrides it.
     fn path_of(&self, field: &str, flag: Option<&str>) -> Option<String> {
         if let Some(flag) = flag {
-            return Some(match self.name.zip(last_value(self.args, flag)) {
+            let own = last_value(self.host.extra_args, flag);
+            return Some(match self.host.name.zip(own) {
                 Some((name, _)) => format!("spec.machines[{name}].kubeletExtraArgs"),
                 None => "spec.kubelet.extraArgs".to_owned(),
             });

@@ -17,6 +17,7 @@ use crate::manifests::{ArgOwner, parse_go_bool, unpatched_faults, worker_clash};
 use crate::objects::names;
 use crate::resolve::fields::{Checker, ContentRef, ReferencedData, content_references};
 use crate::resolve::{control_plane, fields};
+use crate::workload::kube_proxy_daemon_set;
 
 /// Bounds of `spec.token.ttl`.
 const TTL: (Duration, Duration) = (Duration::from_secs(60), Duration::from_secs(24 * 3600));
@@ -64,10 +65,7 @@ fn check_kubelets(checker: &mut Checker, pool: &domain::NodePool) {
     for fault in unpatched_faults(&pool.cluster, workers) {
         checker.invalid(format!("spec{}", fault.part), fault.to_string());
     }
-    if let Some((path, fault)) = workers
-        .iter()
-        .find_map(|one| worker_clash(&pool.cluster, one))
-    {
+    if let Some((path, fault)) = worker_clash(&pool.cluster, workers, kube_proxy_daemon_set) {
         checker.invalid(path, fault);
     }
 }

@@ -19,7 +19,10 @@ pub(super) fn class(
 /// The class of steps that agents take. `None`: they restart nothing.
 pub(super) fn class_of<'a>(steps: impl Iterator<Item = &'a String>) -> Option<RolloutClass> {
     let classes = steps.filter_map(|words| match RestartStep::restarting(words)? {
-        RestartStep::Write(_) | RestartStep::Fetch(_) | RestartStep::Installed(_) => None,
+        RestartStep::Write(_)
+        | RestartStep::Pause
+        | RestartStep::Fetch(_)
+        | RestartStep::Installed(_) => None,
         RestartStep::Kubelet { ends_pods: false } => Some(RolloutClass::Kubelet),
         RestartStep::Kubelet { ends_pods: true } => Some(RolloutClass::AllPods),
         RestartStep::Stop(pod) | RestartStep::Restart(pod) => Some(match pod {

@@ -20,7 +20,7 @@ pub(super) fn objects(control_plane: &ControlPlane) -> Result<Vec<Desired>, Buil
     let config = config_map(control_plane)?;
     let patches = &control_plane.kube_proxy.patches;
     let minor = control_plane.version.minor;
-    let mut daemon_set = patched_daemon_set(daemon_set(&image), minor, patches)?;
+    let mut daemon_set = patched_daemon_set(kube_proxy_daemon_set(&image), minor, patches)?;
     // kube-proxy reads its configuration only at start, and does not notice a changed ConfigMap (kubernetes#132949).
     daemon_set["spec"]["template"]["metadata"]["annotations"][CONFIG_HASH] =
         json!(checksum(&config.object));
@@ -184,7 +184,8 @@ fn zero_configuration() -> Value {
     })
 }
 
-fn daemon_set(image: &str) -> Value {
+/// The DaemonSet without patches.
+pub(crate) fn kube_proxy_daemon_set(image: &str) -> Value {
     json!({
         "apiVersion": "apps/v1",
         "kind": "DaemonSet",

@@ -57,6 +57,7 @@ pub use difference::difference;
 pub use drain::pods_on;
 pub use drain::{Drained, cordon, drain, note, remove_node, undo_drain, vacate};
 pub use kube_proxy::kube_proxy_configuration;
+pub(crate) use kube_proxy::kube_proxy_daemon_set;
 pub use leaders::lease_version;
 pub use node_marks::{NodeChange, NodeMarks, Origin, annotated_socket, mark_revisions, node_marks};
 pub use node_view::{

@@ -28,5 +28,6 @@ mod seed_stage;
 #[path = "../support/user_data.rs"]
 mod user_data;
 
+mod ca_bundle;
 mod etcd_live;
 mod etcd_model;

@@ -5,6 +5,7 @@ mod later_runs;
 mod refusals;
 mod several;
 mod sizes;
+mod spellings;
 mod warnings;
 
 use crate::{cloud_init, user_data};

@@ -48,12 +48,36 @@ async fn the_api_server_takes_the_crds_and_keeps_their_rules() -> Result<()> {
         }
     }
     ensure!(failures.is_empty(), "{}", failures.join("\n"));
+    a_version_goes_back_as_far_as_machines_run(&client).await?;
     bad_values::are_refused(&client).await?;
     static_pods::are_valid(&client).await?;
     patched_objects::are_valid(&client).await?;
     kubectl_shows_columns(&seed, &client).await?;
     kubectl_refuses_before_anything_is_stored(&seed)?;
     examples_are_accepted(&seed)?;
+    Ok(())
+}
+
+async fn a_version_goes_back_as_far_as_machines_run(client: &Client) -> Result<()> {
+    let (api, tried) = (api(client, "cp"), PatchParams::default().dry_run());
+    // The spec says v1.37.1.
+    for (runs, wanted, is_taken) in [
+        ("v1.37.0", "v1.37.0", true),
+        ("v1.37.1", "v1.37.0", false),
+        ("v1.36.8", "v1.37.0", true),
+        ("v1.36.8", "v1.36.8", true),
+        ("v1.36.8", "v1.35.12", false),
+    ] {
+        let status = Patch::Merge(json!({"status": {"version": runs}}));
+        api.patch_status("full", &PatchParams::default(), &status)
+            .await?;
+        let spec = Patch::Merge(json!({"spec": {"version": wanted}}));
+        let answer = api.patch("full", &tried, &spec).await.map(drop);
+        ensure!(
+            answer.is_ok() == is_taken,
+            "{wanted} while {runs} runs: {answer:?}"
+        );
+    }
     Ok(())
 }
 

@@ -4,6 +4,7 @@ mod booted;
 mod interrupted;
 mod kubelet;
 mod overwritten;
+mod paused;
 mod reworded;
 mod together;
 

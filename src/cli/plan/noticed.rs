@@ -74,6 +74,7 @@ impl Restarts {
         let is_of_it = |step: &RestartStep| match step {
             RestartStep::Stop(ended) | RestartStep::Restart(ended) => *ended == pod,
             RestartStep::Write(_)
+            | RestartStep::Pause
             | RestartStep::Fetch(_)
             | RestartStep::Installed(_)
             | RestartStep::Kubelet { .. } => false,
@@ -126,6 +127,7 @@ fn api(spec: &ControlPlaneSpec, restarts: &Restarts) -> String {
     let delay = shutdown_delay(spec).as_secs();
     let (least, most) = restarts.api_server_away(spec);
     let is_elsewhere = !spec.has_stacked_etcd();
+    let has_agents = spec.agent.as_ref().and_then(|agent| agent.enabled) == Some(true);
     match (restarts.class, spec.replicas, delay) {
         (RolloutClass::Machine, 1, _) if is_elsewhere => {
             "away until the only machine has booted again".to_owned()
@@ -133,6 +135,9 @@ fn api(spec: &ControlPlaneSpec, restarts: &Restarts) -> String {
         (RolloutClass::Machine, ..) if is_elsewhere => {
             "requests fail until the load balancer has noticed that the machine is off".to_owned()
         }
+        (RolloutClass::Machine, 2.., 1..) if has_agents => format!(
+            "no request fails where an agent runs, if the load balancer asks /readyz, and notices within {delay} s"
+        ),
         (RolloutClass::Machine, ..) => {
             "requests may hang for up to a minute when the etcd member has gone, until the load balancer has noticed"
                 .to_owned()

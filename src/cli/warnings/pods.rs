@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::domain::show;
+use crate::domain::{elements, show};
 use crate::machine::{MachineSpec, STATIC_PODS};
 use crate::yaml;
 
@@ -39,10 +39,6 @@ fn manifest(machine: &MachineSpec, name: &str) -> Option<Value> {
     let file = machine.files.iter().find(|file| file.path == path)?;
     let text = std::str::from_utf8(&file.content).ok()?;
     yaml::documents(text, yaml::bounded()).ok()?.pop()
-}
-
-fn elements(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
 }
 
 /// The command line.

@@ -1,5 +1,6 @@
 //! Asks the agents of a control plane for their reports.
 
+use super::plan::removal::awaited;
 use super::plan::rollout::restarts;
 use super::published::Published;
 use crate::controllers::agents::Agents;
@@ -11,7 +12,8 @@ pub async fn ask(published: &Published<'_>) -> Accounts {
         None => Accounts::new(),
         Some(agents) => {
             let (wanted, kept) = (&published.found.wanted, &published.found.accounts);
-            agents.ask(wanted, kept, restarts(published.object)).await
+            let restarts = restarts(published.object) || awaited(published.etcd).is_some();
+            agents.ask(wanted, kept, restarts).await
         }
     }
 }

@@ -77,6 +77,20 @@ pub async fn restart(
     Ok(agents.restart(&**object, &change, permit).await)
 }
 
+/// Has the agent of a machine stop its API server if its etcd member is about to be removed.
+pub async fn pause(published: &Published<'_>, live: &Live, permit: &mut Permit) {
+    let change = plan::removal::pause(published.etcd, live);
+    if let Some((agents, change)) = published.agents().zip(change)
+        && let Some(why) = agents.restart(&**published.object, &change, permit).await
+    {
+        tracing::warn!(
+            machine = change.machine,
+            why,
+            "an API server does not stop before its etcd member is removed"
+        );
+    }
+}
+
 /// The `lacking` files with their current contents, read from the seed because keys are not kept in memory. Has no files if
 /// none of them is wanted any more. `None`: certificates are missing.
 async fn change(

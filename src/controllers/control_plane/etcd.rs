@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kube::ResourceExt;
 
+use super::plan::removal;
 use crate::conditions::STALLED;
 use crate::controllers::etcd_cluster::{announcements_are_over, shared};
 use crate::controllers::machine_secrets::plan::Revisions;
@@ -65,7 +66,7 @@ pub fn desired(
         name: Some(resolved.name.clone()),
         namespace: Some(resolved.namespace.clone()),
         labels: Some(names::labels(&resolved.name, None, "etcd-cluster")),
-        annotations: announced(object),
+        annotations: announced(object, resolved),
         owner_references: Some(vec![owner]),
         ..ObjectMeta::default()
     };
@@ -102,13 +103,21 @@ fn founders_first(
         .collect()
 }
 
-/// Annotations that tell the EtcdCluster which machines a person has reimaged, and which one a rollout gives up.
-fn announced(object: &crd::ControlPlane) -> Option<BTreeMap<String, String>> {
+/// Annotations that tell the EtcdCluster which machines a person has reimaged, which one a rollout gives up, and how long an
+/// API server takes to stop.
+fn announced(
+    object: &crd::ControlPlane,
+    resolved: &domain::ControlPlane,
+) -> Option<BTreeMap<String, String>> {
     let reimaged = object.annotations().get(names::ANNOTATION_REIMAGED);
     let reimaged = reimaged.map(|machines| (names::ANNOTATION_REIMAGED, machines.as_str()));
     let given_up = given_up(object).map(|machine| (names::ANNOTATION_GIVEN_UP, machine));
-    let marks = reimaged.into_iter().chain(given_up);
-    let announced = marks.map(|(key, machines)| (key.to_owned(), machines.to_owned()));
+    let delay = removal::delay(&object.spec, resolved).map(|delay| format!("{}s", delay.as_secs()));
+    let delay = delay
+        .as_deref()
+        .map(|delay| (names::ANNOTATION_REMOVAL_DELAY, delay));
+    let marks = reimaged.into_iter().chain(given_up).chain(delay);
+    let announced = marks.map(|(key, value)| (key.to_owned(), value.to_owned()));
     let announced: BTreeMap<String, String> = announced.collect();
     (!announced.is_empty()).then_some(announced)
 }
@@ -163,12 +172,16 @@ pub fn origins(
 pub fn restored(stored: &EtcdCluster, desired: EtcdCluster) -> Option<EtcdCluster> {
     let wanted = desired.annotations();
     let mut annotations = stored.annotations().clone();
-    for key in [names::ANNOTATION_REIMAGED, names::ANNOTATION_GIVEN_UP] {
+    for key in [
+        names::ANNOTATION_REIMAGED,
+        names::ANNOTATION_GIVEN_UP,
+        names::ANNOTATION_REMOVAL_DELAY,
+    ] {
         // Somebody may have announced a machine on the EtcdCluster itself. That stays until the members are replaced, and is
         // then removed, so that the same machine can be announced again.
-        let may_go = key == names::ANNOTATION_GIVEN_UP || announcements_are_over(stored);
+        let may_go = key != names::ANNOTATION_REIMAGED || announcements_are_over(stored);
         match wanted.get(key) {
-            Some(machines) => drop(annotations.insert(key.to_owned(), machines.clone())),
+            Some(value) => drop(annotations.insert(key.to_owned(), value.clone())),
             None if may_go => drop(annotations.remove(key)),
             None => {}
         }

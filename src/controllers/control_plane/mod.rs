@@ -102,6 +102,7 @@ pub async fn reconcile(
                 context,
             };
             let live = probe_machines(&published, &to_release, permit).await?;
+            Box::pin(bring::pause(&published, &live, permit)).await;
             act::release(&object, &live.gone, context).await?;
             let rollout = Box::pin(roll_out(&published, &live, permit)).await?;
             Box::pin(bring::reload(&published, &live, permit)).await?;
@@ -134,7 +135,6 @@ async fn update_status(
     let (said, stored) = (status::status(&facts), object.status.as_ref());
     let fence = status::fence(stored, &said.0);
     write_status(object, stored, &said, fence, context).await?;
-    let changed = stored != Some(&said.0);
     // The status also has it while nobody renews them: the object is paused, or its spec is wrong.
     let certificates = said.0.certificates.as_ref();
     let expiry = certificates.and_then(|known| known.earliest_expiry.as_deref()?.parse().ok());
@@ -144,7 +144,7 @@ async fn update_status(
             .metrics
             .certificates_expire("ControlPlane", &uid, expiry);
     }
-    let now = context.clock.monotonic();
+    let (changed, now) = (stored != Some(&said.0), context.clock.monotonic());
     let stable_for = context.memory.status.stable_for(changed, now);
     Ok(requeue::requeue(&facts, &said.0, stable_for))
 }

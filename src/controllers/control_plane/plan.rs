@@ -8,6 +8,7 @@ pub mod leftovers;
 mod missing;
 mod obstacles;
 pub mod reload;
+pub mod removal;
 pub mod rollout;
 pub mod upgrade;
 pub mod wanted;

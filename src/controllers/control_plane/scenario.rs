@@ -123,9 +123,12 @@ pub fn reconcile(object: Arc<ControlPlane>, world: &mut World) -> Duration {
                 let reported = agents::ask(&settled.wanted, world);
                 live.answers = agents::answers(&object.uid().unwrap(), reported, world);
             }
-            release_machines(&object, &live.gone, &mut world.seed);
             let is_stacked = resolved.control_plane.etcd.stacked().is_some();
             let etcd = observed.etcd.as_ref().filter(|_| is_stacked);
+            if let Some(change) = plan::removal::pause(etcd, &live) {
+                agents::pause(change, world);
+            }
+            release_machines(&object, &live.gone, &mut world.seed);
             let rollout = roll_out(&object, &resolved, etcd, &live, &settled, world);
             bring(restarts(&object), &resolved, &settled, etcd, &live, world);
             let probed = Probed {

@@ -9,7 +9,7 @@ use super::world::World;
 use crate::crd::EtcdCluster;
 use crate::domain::{KubeVersion, NodeName};
 use crate::machine::{
-    Accounts, BOOTSTRAP_KUBECONFIG, KubeletChange, LackingFile, MachinePod, ReportedFile,
+    Accounts, BOOTSTRAP_KUBECONFIG, Change, KubeletChange, LackingFile, MachinePod, ReportedFile,
     RestartProgress, Wanted,
 };
 use crate::objects::ledger;
@@ -134,6 +134,18 @@ pub fn restart(
         run_kubelet(&cluster, machine, kubelet.to, &mut world.field);
     }
     true
+}
+
+/// Has the agent of a machine stop its API server for a while.
+pub fn pause(change: Change, world: &mut World) {
+    let machine = world.field.machines.get_mut(&change.machine).unwrap();
+    machine.agent.as_mut().unwrap().report.restart = change.restart.map(|name| RestartProgress {
+        name,
+        step: None,
+        failed: None,
+    });
+    let text = format!("stops the API server on {}", change.machine);
+    world.seed.say(text);
 }
 
 fn founded_with<'a>(token: Option<&String>, seed: &'a Seed) -> Option<&'a EtcdCluster> {

@@ -93,7 +93,7 @@ pub fn immutable(field: &str) -> Rule {
     )
 }
 
-/// Forward, or back to a minor release that machines still run: an upgrade in progress can be cancelled.
+/// Forward, or back as far as what machines still run: an upgrade in progress can be cancelled, and a typo corrected.
 pub fn kubernetes_version_step() -> Rule {
     const EXACT: &str = r"^v1\\.[0-9]{1,3}\\.[0-9]{1,3}$";
     let exact = |version: &str| format!("{version}.matches('{EXACT}')");
@@ -105,18 +105,21 @@ pub fn kubernetes_version_step() -> Rule {
     );
     let (minor, old_minor) = (number(new, 1), number(old, 1));
     let (patch, old_patch) = (number(new, 2), number(old, 2));
+    let (its_minor, its_patch) = (number(runs, 1), number(runs, 2));
+    let is_forward =
+        format!("{minor} == {old_minor} ? {patch} >= {old_patch} : {minor} > {old_minor}");
     let still_runs = format!(
-        "has(oldSelf.status) && has({runs}) && {} && {minor} >= {}",
-        exact(runs),
-        number(runs, 1)
+        "has(oldSelf.status) && has({runs}) && {} && \
+         ({minor} == {its_minor} && {minor} == {old_minor} ? {patch} >= {its_patch} : {minor} >= {its_minor})",
+        exact(runs)
     );
     rule(
         format!(
-            "!{} || !{} || ({minor} == {old_minor} ? {patch} >= {old_patch} : ({minor} > {old_minor} || ({still_runs})))",
+            "!{} || !{} || ({is_forward}) || ({still_runs})",
             exact(new),
             exact(old)
         ),
-        "spec.version can only go forward, or back to a minor release that machines still run; restore the old version or \
+        "spec.version can only go forward, or back to a release that machines still run; restore the old version or \
          choose a later one",
     )
 }

@@ -12,9 +12,7 @@ use crate::domain::{Cidr, show};
 use crate::manifests::arg_needs::{election_fault, read_by, unconfigured_plugin};
 use crate::manifests::args::last_value;
 use crate::manifests::forbidden::{ArgOwner, rival_args};
-use crate::manifests::listeners::{
-    Listener, asked_port, listeners, overlap, port_twice, serves, sockets,
-};
+use crate::manifests::listeners::{Listener, asked_port, listeners, port_twice, serves};
 use crate::manifests::node_masks::node_mask_faults;
 use crate::manifests::volumes::Volumes;
 use crate::versions::flag_type;
@@ -29,7 +27,7 @@ pub(super) fn starts(owner: ArgOwner, before: &Container, after: &Container) -> 
         .or_else(|| match owner {
             ArgOwner::ApiServer => bound_elsewhere(&args),
             ArgOwner::ControllerManager => node_masks(&args),
-            ArgOwner::Etcd => member_fault(&rendered, &args).or_else(|| shared_port(&args)),
+            ArgOwner::Etcd => member_fault(&rendered, &args),
             ArgOwner::Scheduler | ArgOwner::Kubelet => None,
         })
         .or_else(|| reserved_change(owner, &rendered, &args));
@@ -85,7 +83,7 @@ fn is_unknown(args: &[Arg], start: &str) -> bool {
 }
 
 /// The flags of the command line, without those that an empty value takes back.
-fn args(owner: ArgOwner, container: &Container) -> Vec<Arg> {
+pub(super) fn args(owner: ArgOwner, container: &Container) -> Vec<Arg> {
     let mut words = words(container).peekable();
     let mut args: Vec<Arg> = Vec::new();
     while let Some(word) = words.next() {
@@ -183,29 +181,6 @@ fn member_fault(rendered: &[Arg], args: &[Arg]) -> Option<String> {
             "{list} lacks https://{lost}, where etcd is asked; add it"
         ))
     })
-}
-
-/// A port that two of etcd's lists of URLs want.
-fn shared_port(args: &[Arg]) -> Option<String> {
-    let lists = [
-        "listen-client-urls",
-        "listen-peer-urls",
-        "listen-metrics-urls",
-        "listen-client-http-urls",
-    ];
-    let mut earlier: Vec<(&str, SocketAddr)> = Vec::new();
-    for list in lists {
-        let urls = last_value(args, list).unwrap_or_default();
-        for at in sockets(urls) {
-            if let Some((other, taken)) = earlier.iter().find(|(_, taken)| overlap(at, *taken)) {
-                return Some(format!(
-                    "{list} has {at}, but {other} has {taken}, so etcd does not start; choose a free port"
-                ));
-            }
-        }
-        earlier.extend(sockets(urls).map(|at| (list, at)));
-    }
-    None
 }
 
 /// A file that the component cannot read, or a log that it cannot write.

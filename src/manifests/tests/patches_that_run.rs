@@ -211,13 +211,13 @@ fn patched_arguments_follow_the_rules_of_extra_args() {
         (
             "metrics",
             "http://127.0.0.1:2381,http://127.0.0.1:2379",
-            "but listen-client-urls has 127.0.0.1:2379",
+            "but etcd listens at 127.0.0.1:2379 (listen-client-urls)",
         ),
         ("metrics", "http://127.0.0.1:2381,http://127.0.0.1:2380", ""),
         (
             "client-http",
             "https://0.0.0.0:2380",
-            "but listen-peer-urls has 198.18.0.11:2380",
+            "but etcd listens at 198.18.0.11:2380 (listen-peer-urls)",
         ),
     ] {
         let fields = format!("args: ['--listen-{list}-urls={urls}']");

@@ -10,6 +10,7 @@ use crate::manifests::{
 };
 use crate::resolve::fields;
 use crate::resolve::fields::Checker;
+use crate::workload::kube_proxy_daemon_set;
 
 /// Checks the arguments and volumes of all components, on every machine.
 pub fn check(checker: &mut Checker, control_plane: &ControlPlane) {
@@ -131,8 +132,7 @@ fn listening(checker: &mut Checker, control_plane: &ControlPlane) {
         let machines = control_plane.machines.iter().chain(&control_plane.spares);
         fields::listening(checker, path, (owner, args), machines, true);
     }
-    let mut machines = control_plane.machines.iter().chain(&control_plane.spares);
-    if let Some((path, fault)) = machines.find_map(|one| control_plane_clash(control_plane, one)) {
+    if let Some((path, fault)) = control_plane_clash(control_plane, kube_proxy_daemon_set) {
         checker.invalid(path, fault);
     }
 }

@@ -57,17 +57,38 @@ async fn serve(
         .with_single_cert(vec![certificate], key)
         .unwrap();
     let tls = TlsAcceptor::from(Arc::new(config));
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-    let port = listener.local_addr().unwrap().port();
+    let (listener, server) = listen().await;
     tokio::spawn(async move {
         while let Ok((connection, _)) = listener.accept().await {
             drop(tls.accept(connection).await);
         }
     });
-    HostPort {
+    server
+}
+
+/// A socket at a free port of localhost, and its address.
+async fn listen() -> (TcpListener, HostPort) {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+    let server = HostPort {
         host: Ipv4Addr::LOCALHOST.to_string(),
-        port,
-    }
+        port: listener.local_addr().unwrap().port(),
+    };
+    (listener, server)
+}
+
+/// An address where nothing listens, and a self-signed certificate to call it with.
+fn nobody() -> (HostPort, KeyPair) {
+    let key = rcgen::KeyPair::generate().unwrap();
+    let parameters = rcgen::CertificateParams::new(vec!["x".to_owned()]).unwrap();
+    let identity = KeyPair {
+        certificate_pem: parameters.self_signed(&key).unwrap().pem(),
+        key_pem: Zeroizing::new(key.serialize_pem()),
+    };
+    let server = HostPort {
+        host: "127.0.0.1".to_owned(),
+        port: 1,
+    };
+    (server, identity)
 }
 
 /// Even if both CAs have the same name, as those of all clusters do.
@@ -114,11 +135,7 @@ async fn an_api_server_that_is_not_ready_says_which_check_fails() {
 /// On a busy machine, it alone may take seconds.
 #[tokio::test]
 async fn a_handshake_may_take_as_long_as_its_call() {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-    let server = HostPort {
-        host: Ipv4Addr::LOCALHOST.to_string(),
-        port: listener.local_addr().unwrap().port(),
-    };
+    let (listener, server) = listen().await;
     let now = Clock::system().now();
     let ca = issue_ca(Ca::Cluster, KeyAlgorithm::EcdsaP256, YEAR, now).unwrap();
     let (ca_pem, may_write) = (&ca.certificate_pem, Arc::new(|| true));
@@ -135,11 +152,7 @@ async fn a_handshake_may_take_as_long_as_its_call() {
 /// It is asked for years. Once it is gone, the status says the same as of one that has never answered.
 #[tokio::test]
 async fn an_api_server_that_was_ready_gets_no_connection_just_to_see_whether_it_listens() {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-    let server = HostPort {
-        host: Ipv4Addr::LOCALHOST.to_string(),
-        port: listener.local_addr().unwrap().port(),
-    };
+    let (listener, server) = listen().await;
     let now = Clock::system().now();
     let ca = issue_ca(Ca::Cluster, KeyAlgorithm::EcdsaP256, YEAR, now).unwrap();
     let (ca_pem, may_write) = (&ca.certificate_pem, Arc::new(|| false));
@@ -178,16 +191,7 @@ async fn a_machine_does_not_answer_for_another_one() {
 /// Kubernetes does the same. A user may store the revocation list of a CA in the same file.
 #[tokio::test]
 async fn only_the_certificates_of_a_ca_are_trusted() {
-    let key = rcgen::KeyPair::generate().unwrap();
-    let parameters = rcgen::CertificateParams::new(vec!["x".to_owned()]).unwrap();
-    let identity = KeyPair {
-        certificate_pem: parameters.self_signed(&key).unwrap().pem(),
-        key_pem: Zeroizing::new(key.serialize_pem()),
-    };
-    let server = HostPort {
-        host: "127.0.0.1".to_owned(),
-        port: 1,
-    };
+    let (server, identity) = nobody();
     let list = "-----BEGIN X509 CRL-----\nMAA=\n-----END X509 CRL-----\n";
     let ca = format!("{}{list}", identity.certificate_pem);
     let client = connect(&server, &ca, &identity, Arc::new(|| false), "a");
@@ -199,20 +203,10 @@ async fn only_the_certificates_of_a_ca_are_trusted() {
 /// Nothing listens on this port. Reads fail for that reason, but writes fail before that, because of the lease.
 #[tokio::test]
 async fn without_the_lease_nothing_is_written_in_a_workload_cluster() {
-    let key = rcgen::KeyPair::generate().unwrap();
-    let parameters = rcgen::CertificateParams::new(vec!["x".to_owned()]).unwrap();
-    let certificate_pem = parameters.self_signed(&key).unwrap().pem();
-    let identity = KeyPair {
-        certificate_pem: certificate_pem.clone(),
-        key_pem: Zeroizing::new(key.serialize_pem()),
-    };
-    let server = HostPort {
-        host: "127.0.0.1".to_owned(),
-        port: 1,
-    };
+    let (server, identity) = nobody();
     let client = connect(
         &server,
-        &certificate_pem,
+        &identity.certificate_pem,
         &identity,
         Arc::new(|| false),
         "a",

@@ -25,7 +25,7 @@ pub struct Member {
 }
 
 /// Runs etcdctl on a machine, with the certificate of its member. Returns the JSON output.
-fn etcdctl(machine: &Machine, arguments: &[&str]) -> Result<Value> {
+pub fn etcdctl(machine: &Machine, arguments: &[&str]) -> Result<Value> {
     let pki = "/etc/kubernetes/pki/etcd";
     let tls = [
         format!("--cacert={pki}/ca.crt"),

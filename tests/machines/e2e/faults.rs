@@ -1,15 +1,18 @@
 //! Causes the faults of docs/faults.md on three running machines, one after another. Each is repaired again, and then all
 //! machines have to be up to date. If one fails its test, the next one gets new machines.
 //!
-//! `SEEDBED_FAULTS=F4,F23` runs only these faults, and `UPDATE=1` writes the results to docs/reliability.md.
+//! `SEEDBED_FAULTS=F4,F23` runs only these faults, and `UPDATE=1` writes their results to docs/reliability.md.
 
+mod addons;
 mod agents;
 mod deaths;
 mod kubelets;
 mod machines;
+mod members;
 mod operators;
 mod people;
 mod pods;
+mod seed;
 mod table;
 mod trial;
 
@@ -21,7 +24,6 @@ use anyhow::{Result, ensure};
 use self::table::Outcome;
 use self::trial::Trial;
 use crate::e2e::stage::{self, MachineStage, tell};
-use crate::reliability;
 
 /// A fault, with its expected result.
 struct Fault {
@@ -40,6 +42,12 @@ const FAULTS: &[Fault] = &[
         done: "The agent is killed while the scheduler restarts with another argument",
         expected: "The next agent ends the change",
         play: agents::killed,
+    },
+    Fault {
+        number: "F2",
+        done: "The agent is killed between the rename of a manifest and its note of that",
+        expected: "The next agent does not write it again, and the scheduler restarts once",
+        play: agents::killed_before_its_note,
     },
     Fault {
         number: "F4",
@@ -84,6 +92,12 @@ const FAULTS: &[Fault] = &[
         play: pods::image_is_missing,
     },
     Fault {
+        number: "F10",
+        done: "The next image of a scheduler is deleted after the pull, and no registry has it",
+        expected: "The kubelet tries to pull it, the old files come back, and no other machine is touched",
+        play: pods::image_is_deleted,
+    },
+    Fault {
         number: "F11",
         done: "A machine loses its power while its scheduler restarts, and boots again",
         expected: "Its agent goes on, and its etcd member is the same as before",
@@ -112,6 +126,12 @@ const FAULTS: &[Fault] = &[
         done: "The operator stands still, another one takes over, and the first one comes back",
         expected: "The first one ends, and the other one goes on",
         play: operators::two_at_once,
+    },
+    Fault {
+        number: "F16",
+        done: "The Secrets with the certificates of machines are restored from before a renewal",
+        expected: "Machines keep the newer ones, and the message says what to do",
+        play: seed::certificates_are_restored,
     },
     Fault {
         number: "F21",
@@ -144,10 +164,22 @@ const FAULTS: &[Fault] = &[
         play: people::backup_is_left,
     },
     Fault {
+        number: "F25",
+        done: "Another tool stops halfway through writing the manifest of a scheduler",
+        expected: "No machine begins, the file stays, and the message names it",
+        play: people::manifest_is_half_written,
+    },
+    Fault {
         number: "F29",
         done: "Nobody leads among the schedulers once the first machine is changed",
         expected: "No other machine begins before one of them leads",
         play: pods::nobody_leads,
+    },
+    Fault {
+        number: "F31",
+        done: "Somebody adds a learner with etcdctl, which never starts",
+        expected: "No machine begins, and the message names the member",
+        play: members::learner_never_starts,
     },
     Fault {
         number: "F32",
@@ -156,10 +188,34 @@ const FAULTS: &[Fault] = &[
         play: machines::member_is_cut_off,
     },
     Fault {
+        number: "F35",
+        done: "The alarm NOSPACE is raised through the API of etcd",
+        expected: "No machine begins, and the message says what to do",
+        play: members::database_is_full,
+    },
+    Fault {
+        number: "F37",
+        done: "The spec gets an argument that the running release has dropped",
+        expected: "Nothing is published, and the message names the field and what to do",
+        play: seed::argument_is_dropped,
+    },
+    Fault {
         number: "F39",
         done: "An admission webhook fails, and refuses every pod",
         expected: "No machine begins before images can be pulled, and the message has the reason",
         play: pods::webhook_refuses,
+    },
+    Fault {
+        number: "F40",
+        done: "CoreDNS gets another image, and somebody has put an unknown plugin into the Corefile",
+        expected: "The edit stays, new pods fail, and one old pod stays Ready",
+        play: addons::corefile_is_edited,
+    },
+    Fault {
+        number: "F41",
+        done: "Somebody disables kube-proxy in the spec, and then deletes it",
+        expected: "Seedbed neither removes nor creates it",
+        play: addons::kube_proxy_is_replaced,
     },
     Fault {
         number: "F49",
@@ -172,6 +228,12 @@ const FAULTS: &[Fault] = &[
         done: "A firewall drops what comes to the port of an agent",
         expected: "No machine begins, and the message names the agent",
         play: agents::port_is_blocked,
+    },
+    Fault {
+        number: "F53",
+        done: "A machine gets another address in the spec",
+        expected: "Nothing is published, and the message names the field and what to do",
+        play: seed::address_changes,
     },
     Fault {
         number: "F55",
@@ -203,18 +265,26 @@ const FAULTS: &[Fault] = &[
         expected: "The agent ends the change by itself",
         play: people::control_plane_is_deleted,
     },
+    // Last, because `spec.version` cannot go back once all machines have its static pods.
+    Fault {
+        number: "F51",
+        done: "A mirror serves a kubelet with another checksum than the spec has",
+        expected: "It is deleted, and no kubelet restarts",
+        play: kubelets::checksum_is_wrong,
+    },
+    Fault {
+        number: "F51",
+        done: "A mirror serves the kubelet of another release",
+        expected: "It is deleted, and no kubelet restarts",
+        play: kubelets::release_is_wrong,
+    },
 ];
 
 /// Faults that are not caused here, with the reasons.
 const LEFT_OUT: &[(&str, &str)] = &[
-    ("F2, F10, F25", "It has to happen within a few milliseconds"),
     (
         "F3",
         "A machine that loses its power here keeps what its host has in memory",
-    ),
-    (
-        "F16",
-        "It is the seed that is restored, with the objects of everybody",
     ),
     ("F17", "All machines have the clock of their host"),
     (
@@ -222,8 +292,8 @@ const LEFT_OUT: &[(&str, &str)] = &[
         "Certificates have to expire, for which `tests/machines/e2e/renewal.rs` waits",
     ),
     (
-        "F26, F34, F36, F37, F38, F51",
-        "Another release of Kubernetes is needed, as in `tests/machines/e2e/upgrade.rs`",
+        "F26, F34, F36, F38",
+        "They need an upgrade to another minor release, and these machines run the newest",
     ),
     (
         "F27, F28, F42, F43, F44, F45, F46, F47",
@@ -234,18 +304,15 @@ const LEFT_OUT: &[(&str, &str)] = &[
         "With as little data as here, a member has caught up at once",
     ),
     (
-        "F31, F54, F59",
-        "etcd would have other members, as in `tests/etcd/etcd_live`",
-    ),
-    (
         "F33",
         "Where no member can take over, one of them is down: F32",
     ),
-    ("F35", "No write is taken before somebody has made room"),
-    ("F40, F41", "No machine changes for it"),
     ("F48", "There is no SELinux; F49 ends in the same way"),
     ("F50", "Seedbed installs no packages"),
-    ("F53", "The spec is refused before any machine is asked"),
+    (
+        "F54, F59",
+        "etcd would have other members, as in `tests/etcd/etcd_live`",
+    ),
 ];
 
 #[test]
@@ -300,8 +367,8 @@ fn one_after_the_other(stage: &MachineStage) -> Result<()> {
         let file = table::store(&outcomes)?;
         tell(fault.number, &format!("the table is in {}", file.display()));
     }
-    if chosen.is_none() && std::env::var("UPDATE").is_ok_and(|value| value == "1") {
-        reliability::write("machine_faults", &table::section(&outcomes))?;
+    if std::env::var("UPDATE").is_ok_and(|value| value == "1") {
+        table::update(&outcomes)?;
     }
     ensure!(failed.is_empty(), "{} failed: {failed:#?}", failed.len());
     Ok(())
@@ -313,6 +380,9 @@ fn play(fault: &Fault, trial: &mut Trial<'_>) -> Result<(String, Duration)> {
     let seen = (fault.play)(trial)?;
     trial.check_whole()?;
     let written = writer.end()?;
-    written.check_went_on()?;
+    // etcd refuses writes while it has the alarm.
+    if fault.number != "F35" {
+        written.check_went_on()?;
+    }
     Ok((seen, written.longest_gap))
 }

@@ -1,9 +1,13 @@
 //! Rolls out a change by reimaging machines, one after another, while clients write.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
+use testbed::agent::{self, bring_image};
+use testbed::clients::SOME;
+use testbed::machine::Machine;
 use testbed::stage::{NAMESPACE, check_up_to_date};
 use testbed::wait::block_until;
 
@@ -18,29 +22,37 @@ pub(super) const ARGUMENT: &str = "--audit-log-maxage=30";
 #[test]
 #[ignore = "takes long: make soak"]
 fn machines_are_imaged_one_after_another_without_a_lost_write() {
-    let story = |stage: &MachineStage| roll_out(stage, "rollout", true);
+    let story = |stage: &MachineStage| roll_out(stage, "rollout", true, true);
     stage::run(|stage| kills::with_an_operator(stage, "rollout", story));
 }
 
 #[test]
 #[ignore = "takes long: make soak"]
 fn without_a_spare_the_plan_is_approved_and_members_go_first() {
-    let story = |stage: &MachineStage| roll_out(stage, "tight", false);
+    let story = |stage: &MachineStage| roll_out(stage, "tight", false, false);
     stage::run(|stage| kills::with_an_operator(stage, "tight", story));
 }
 
-fn roll_out(stage: &MachineStage, name: &str, has_spare: bool) -> Result<()> {
+/// Agents stop each API server before its member is removed, so with them no request may fail.
+fn roll_out(stage: &MachineStage, name: &str, has_spare: bool, has_agents: bool) -> Result<()> {
     let cluster = stage.apply_with(name, |object| {
         with_machines(object, if has_spare { 4 } else { 3 }, 3);
         object["spec"]["rollout"] = json!({"strategy": "Reprovision"});
+        if has_agents {
+            object["spec"]["agent"] = agent::enabled();
+        }
     })?;
+    let with_image = |booted: &Machine| match has_agents {
+        true => bring_image(&stage.state, booted),
+        false => Ok(()),
+    };
     for number in 1..=3 {
-        boot_as(&cluster, number, &machine(number).0)?;
+        with_image(&*boot_as(&cluster, number, &machine(number).0)?)?;
     }
     cluster.wait_ready()?;
     wait_idle(&cluster, MACHINES_LIMIT)?;
 
-    let writer = cluster.writer()?;
+    let load = cluster.load(&SOME)?;
     add_argument(&cluster, ARGUMENT)?;
     if !has_spare {
         approve(&cluster, &hash_to_approve(&cluster)?)?;
@@ -49,27 +61,30 @@ fn roll_out(stage: &MachineStage, name: &str, has_spare: bool) -> Result<()> {
     let mut free = 4;
     for generation in 1..=3 {
         if has_spare {
-            boot(&cluster, free, generation)?;
+            with_image(&*boot(&cluster, free, generation)?)?;
         }
         free = give_back(&cluster)?;
         if !has_spare {
-            boot(&cluster, free, generation)?;
+            with_image(&*boot(&cluster, free, generation)?)?;
         }
         tell(name, &format!("cp-{free} was released and given back"));
     }
     wait_idle(&cluster, MACHINES_LIMIT)?;
-    let report = writer.end()?;
+    let report = load.end()?;
     tell(name, &format!("three machines reimaged: {report:?}"));
-    report.check_went_on()?;
+    match has_agents {
+        true => report.check_nothing_failed()?,
+        false => report.check_went_on()?,
+    }
     let etcd = cluster.etcd_status()?;
     ensure!(etcd["replicas"] == 3, "{etcd:#}");
     check_machines(&cluster)
 }
 
 /// Boots a machine from the config of its new member.
-pub(super) fn boot(cluster: &Cluster<'_>, number: u8, generation: u8) -> Result<()> {
+pub(super) fn boot(cluster: &Cluster<'_>, number: u8, generation: u8) -> Result<Arc<Machine>> {
     let member = format!("{}_{generation}", machine(number).0);
-    boot_as(cluster, number, &member).map(drop)
+    boot_as(cluster, number, &member)
 }
 
 /// Waits until every machine is up to date with the current spec.

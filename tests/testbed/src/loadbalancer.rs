@@ -7,16 +7,21 @@ use std::{
     process::Command,
 };
 
-use anyhow::Result;
+use anyhow::{Context, Result, ensure};
 
 use super::{
     network::{Network, ipv6_of},
-    process::{Process, Spawn},
+    process::{Process, Spawn, recorded},
     state::StateDir,
+    wait::{LIMIT, block_until},
 };
 
 /// Name of its process and of its namespace.
 const NAME: &str = "loadbalancer";
+/// The lines without which haproxy only checks whether a port is open.
+const READYZ: &str = "  option httpchk GET /readyz
+  http-check expect status 200
+  default-server check-ssl verify none";
 
 /// A running haproxy in a namespace of its own.
 pub struct LoadBalancer {
@@ -81,6 +86,34 @@ fn spawn(
     Process::spawn(state, name, &command, &how)
 }
 
+/// Replaces the running load balancer with one that only checks whether ports are open. This ends all connections, and
+/// [`passed_to`] does not know the new ones.
+pub fn check_only_ports(state: &StateDir) -> Result<Process> {
+    let running = || -> Result<Option<i32>> {
+        let mut all = recorded(state)?.into_iter();
+        let found = all.find(|one| one.name == NAME && one.running);
+        Ok(found.map(|one| one.pid))
+    };
+    let old = running()?.context("no load balancer runs")?;
+    let text = std::fs::read_to_string(state.join(format!("{NAME}.cfg")))?;
+    let file = state.join("loadbalancer-ports.cfg");
+    std::fs::write(&file, text.replace(READYZ, ""))?;
+    // The new haproxy starts in the namespace of the old one, and ends it once it listens.
+    let mut command = Command::new("nsenter");
+    command
+        .arg(format!("--net=/proc/{old}/ns/net"))
+        .args(["haproxy", "-db", "-f"])
+        .arg(&file)
+        .args(["-st", &old.to_string()]);
+    let process = Process::spawn(state, "loadbalancer-ports", &command, &Spawn::default())?;
+    block_until("the old load balancer to end", LIMIT, || {
+        process.check()?;
+        ensure!(running()?.is_none(), "it runs");
+        Ok(())
+    })?;
+    Ok(process)
+}
+
 /// The machine that got the last connection from this client port, according to the log.
 pub fn passed_to(state: &StateDir, port: u16) -> Option<String> {
     let log = std::fs::read_to_string(state.log(NAME)).ok()?;
@@ -115,9 +148,8 @@ frontend kubernetes
   default_backend kubernetes
 backend kubernetes
   balance roundrobin
-  option httpchk GET /readyz
-  http-check expect status 200
-  default-server check check-ssl verify none inter 2s downinter 500ms fall 2 rise 1
+{READYZ}
+  default-server check inter 2s downinter 500ms fall 2 rise 1
 "
     );
     for (name, address) in backends {

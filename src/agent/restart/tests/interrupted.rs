@@ -226,7 +226,7 @@ impl Machine {
             RestartStep::Write(_) | RestartStep::Installed(_) | RestartStep::Fetch(_) => {
                 return Ok(());
             }
-            RestartStep::Stop(_) => None,
+            RestartStep::Stop(_) | RestartStep::Pause => None,
             RestartStep::Restart(pod) => Some(pod.manifest()),
             RestartStep::Kubelet { .. } => Some(FLAGS.to_owned()),
         };

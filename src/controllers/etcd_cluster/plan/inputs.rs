@@ -20,6 +20,8 @@ use crate::objects::{ledger, names};
 
 /// Default of `nodeLoss.timeout`.
 const LOSS_TIMEOUT: Duration = Duration::from_secs(300);
+/// No other member is changed meanwhile, and there may be an even number of voters.
+const LONGEST_REMOVAL_DELAY: Duration = Duration::from_secs(300);
 
 /// Parses the ledger.
 pub fn recorded(observed: &Observed, status: &EtcdClusterStatus, ledger: &Ledger) -> Recorded {
@@ -195,6 +197,12 @@ pub fn loss_timeout(cluster: &EtcdCluster) -> Duration {
     let given = cluster.spec.node_loss.as_ref();
     let given = given.and_then(|loss| parse_go_duration(loss.timeout.as_ref()?).ok());
     given.unwrap_or(LOSS_TIMEOUT)
+}
+
+/// How long the removal of a working voter waits for the API server on its machine to stop. `None`: nobody stops one.
+pub fn removal_delay(cluster: &EtcdCluster) -> Option<Duration> {
+    let given = cluster.annotations().get(names::ANNOTATION_REMOVAL_DELAY)?;
+    Some(parse_go_duration(given).ok()?.min(LONGEST_REMOVAL_DELAY))
 }
 
 /// The operation as the status records it.

@@ -6,7 +6,9 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::super::observed::Observed;
-use super::inputs::{accepted_rollback, goal, loss_timeout, operation, pending, recorded};
+use super::inputs::{
+    accepted_rollback, goal, loss_timeout, operation, pending, recorded, removal_delay,
+};
 use super::{Times, ledger};
 use crate::crd::{Decision as Row, EtcdClusterStatus, Ledger, PendingOperation};
 use crate::domain::rfc3339;
@@ -115,7 +117,8 @@ pub fn membership(
     };
     // An earlier process may have made a call until this one began to watch.
     let tried_at = observed.tried_at.max(history.watching_since());
-    let due = |recorded| is_due(recorded, tried_at, times.steady);
+    let delay = removal_delay(&observed.cluster);
+    let due = |recorded| is_due(recorded, tried_at, delay, times.steady);
     match (operation, status.pending_operation.as_ref()) {
         (Some(operation), Some(recorded)) => {
             membership.resolve(operation, recorded, ledger, due(recorded), times);
@@ -123,7 +126,7 @@ pub fn membership(
             let held = &mut membership.decision.held;
             held.retain(|held| held.by != Invariant::OneInFlight);
         }
-        _ => membership.begin(times),
+        _ => membership.begin(delay.is_some(), times),
     }
     // The recorded operation comes first: it may remove the learner that the snapshot is for.
     membership.wants_snapshot = membership.pending.is_none() && wants_snapshot(&membership.facts);
@@ -164,15 +167,23 @@ impl Membership {
     }
 
     /// Records the step that the planner chose. It is carried out once the record is stored (I5). A
-    /// window is nothing but a record.
-    fn begin(&mut self, times: Times) {
+    /// window is nothing but a record. If API servers are stopped (`delays`), the removal of a healthy voter waits for that.
+    fn begin(&mut self, delays: bool, times: Times) {
         let Some(step) = self.decision.step.clone() else {
             return;
         };
         let because = self.decision.because.clone();
         self.note(times.wall, &step, &because);
         let record = |now| pending(&step, &self.facts, &because, now);
-        if let Step::Window { .. } = step {
+        let waits = match &step {
+            Step::Window { .. } => true,
+            Step::Remove { id, .. } if delays => {
+                let mut voters = self.facts.voters();
+                voters.any(|voter| voter.id == *id && voter.healthy())
+            }
+            _ => false,
+        };
+        if waits {
             // Its duration is measured, so its start is taken from the steady clock.
             self.pending = Some(record(times.steady));
         } else {
@@ -283,6 +294,7 @@ impl Membership {
 pub fn words(pending: &PendingOperation) -> String {
     let words = operation(pending).map_or_else(|why| why, |operation| operation.step.to_string());
     match pending.attempts {
+        _ if pending.is_delayed() => format!("{words}, once its API server has had time to stop"),
         Some(tries) => format!("{words}, try {tries}"),
         None => words,
     }
@@ -334,13 +346,26 @@ fn wants_snapshot(facts: &Facts) -> bool {
         && facts.learners().any(|learner| ready(learner.progress))
 }
 
-/// Whether the pause after the last attempt, at `tried_at`, is over.
-fn is_due(recorded: &PendingOperation, tried_at: Option<Timestamp>, now: Timestamp) -> bool {
+/// Whether the pause after the last attempt, at `tried_at`, is over, or the `delay` of a removal before the first one.
+fn is_due(
+    recorded: &PendingOperation,
+    tried_at: Option<Timestamp>,
+    delay: Option<Duration>,
+    now: Timestamp,
+) -> bool {
     let tries = u32::try_from(recorded.attempts.unwrap_or(0)).unwrap_or(0);
-    let Some(last) = tries.checked_sub(1) else {
-        return true;
+    let (pause, tried_at) = match (tries.checked_sub(1), delay) {
+        (Some(last), _) => (
+            LONGEST_PAUSE.min(FIRST_PAUSE * 2u32.pow(last.min(10))),
+            tried_at,
+        ),
+        (None, Some(delay)) if recorded.is_delayed() => {
+            // The clock of an earlier operator may have been ahead.
+            let recorded_at = recorded.started_at.parse().ok().filter(|at| *at <= now);
+            (delay, tried_at.max(recorded_at))
+        }
+        (None, _) => return true,
     };
-    let pause = LONGEST_PAUSE.min(FIRST_PAUSE * 2u32.pow(last.min(10)));
     let since = tried_at.map(|at| Duration::try_from(now.duration_since(at)).unwrap_or_default());
     since.is_none_or(|since| since >= pause)
 }

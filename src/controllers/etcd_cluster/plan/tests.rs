@@ -1,5 +1,6 @@
 //! Successive reconciles of a cluster of three, and what an announced reimaging changes in them.
 
+mod delayed;
 mod outside_changes;
 mod restored;
 mod status;

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use self::Rule::{Any, Between, Fixed, Needed, Object, OneOf, OrEmpty, Other, Refused, Text};
+pub(super) use crate::domain::elements;
 use crate::domain::{show, untrusted};
 
 /// Returns the fault of a value.
@@ -114,10 +115,6 @@ pub(super) fn is_set(value: &Value) -> bool {
 /// A text that is not empty.
 pub(super) fn text(value: &Value) -> Option<&str> {
     value.as_str().filter(|text| !text.is_empty())
-}
-
-pub(super) fn elements(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
 }
 
 pub(super) fn entries(mapping: &Value) -> impl Iterator<Item = (&String, &Value)> {

@@ -1,17 +1,19 @@
 //! Faults of agents, and of what they need.
 
+use std::collections::BTreeSet;
 use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 use std::sync::Arc;
 
-use anyhow::{Result, ensure};
-use seedbed::machine::{AGENT_MANIFEST, AGENT_STATE_FOLDER as NOTES};
+use anyhow::{Context, Result, ensure};
+use seedbed::machine::{AGENT_MANIFEST, AGENT_STATE_FOLDER as NOTES, MachinePod};
 use serde_json::json;
 use testbed::agent::IMAGE;
 use testbed::firewall;
 use testbed::machine::Machine;
 use testbed::wait::block_until;
 
-use crate::e2e::faults::trial::{LIMIT, Trial};
+use crate::e2e::faults::trial::{LIMIT, Trial, is_at_work, last_change};
 use crate::e2e::reprovision::{edit, wait_idle};
 
 /// The same image under another name.
@@ -24,6 +26,39 @@ pub fn killed(trial: &mut Trial<'_>) -> Result<String> {
     kill(&machine)?;
     trial.wait_changed(&machine)?;
     Ok(format!("the next agent of {} has ended it", machine.name()))
+}
+
+/// F2. An agent notes a manifest once its pod has answered, which takes many seconds.
+pub fn killed_before_its_note(trial: &mut Trial<'_>) -> Result<String> {
+    trial.change()?;
+    let machine = block_until("a new manifest", LIMIT, || {
+        let changed = trial.changed()?;
+        let mut machines = trial.machines.iter();
+        let found = machines.find(|machine| changed.contains(&machine.name()));
+        found.cloned().context("no machine has it")
+    })?;
+    let version = || -> Result<(u64, i64, i64)> {
+        let found = fs::metadata(machine.file(&MachinePod::Scheduler.manifest()))?;
+        Ok((found.ino(), found.mtime(), found.mtime_nsec()))
+    };
+    let first = version()?;
+    kill(&machine)?;
+    ensure!(is_at_work(&last_change(&machine)?), "it had noted the step");
+
+    let pgrep = ["pgrep", "--full", trial.argument().trim_start_matches('-')];
+    let mut schedulers = BTreeSet::new();
+    block_until("the next agent to end the change", LIMIT, || {
+        // pgrep fails if it finds none.
+        let found = machine.exec(&pgrep).unwrap_or_default();
+        schedulers.extend(found.lines().map(str::to_owned));
+        ensure!(!is_at_work(&last_change(&machine)?), "it is at work");
+        Ok(())
+    })?;
+    trial.wait_changed(&machine)?;
+    ensure!(version()? == first, "the manifest was written again");
+    ensure!(schedulers.len() == 1, "new schedulers: {schedulers:?}");
+    let name = machine.name();
+    Ok(format!("{name} got one manifest, and one new scheduler"))
 }
 
 /// F4.

@@ -4,7 +4,7 @@ use std::fs;
 use std::sync::Arc;
 
 use anyhow::{Result, ensure};
-use serde_json::json;
+use serde_json::{Value, json};
 use testbed::stage::NAMESPACE;
 use testbed::wait::block_until;
 
@@ -134,17 +134,37 @@ pub fn backup_is_left(trial: &mut Trial<'_>) -> Result<String> {
 fn by_hand(trial: &mut Trial<'_>, edit: &str, file: &str, back: &str) -> Result<String> {
     let machine = Arc::clone(&trial.machines[1]);
     machine.shell_output(edit)?;
-    block_until("the file in the status", LIMIT, || {
-        let status = trial.cluster.status()?;
-        let drift = &status["machines"][1]["drift"];
-        ensure!(*drift == json!([file]), "{drift}");
-        Ok(())
-    })?;
+    wait_drift(&trial.cluster, &json!([file]))?;
     trial.change()?;
     let seen = trial.wait_said("Held", &[machine.name(), file])?;
     let changed = trial.changed()?;
     ensure!(changed.is_empty(), "{changed:?}");
     machine.shell_output(back)?;
+    Ok(seen)
+}
+
+/// Waits until the status lists these edited files for the second machine.
+fn wait_drift(cluster: &Cluster<'_>, files: &Value) -> Result<()> {
+    block_until("edited files in the status", LIMIT, || {
+        let status = cluster.status()?;
+        let drift = &status["machines"][1]["drift"];
+        ensure!(drift == files, "{drift}");
+        Ok(())
+    })
+}
+
+/// F25.
+pub fn manifest_is_half_written(trial: &mut Trial<'_>) -> Result<String> {
+    let machine = Arc::clone(&trial.machines[1]);
+    let path = machine.file(MANIFEST);
+    let whole = fs::read(&path)?;
+    let half = &whole[..whole.len() / 2];
+    fs::write(&path, half)?;
+    wait_drift(&trial.cluster, &json!([MANIFEST]))?;
+    let seen = trial.check_held(&[machine.name(), MANIFEST])?;
+    ensure!(fs::read(&path)? == half, "the manifest was replaced");
+    fs::write(&path, &whole)?;
+    wait_drift(&trial.cluster, &Value::Null)?;
     Ok(seen)
 }
 

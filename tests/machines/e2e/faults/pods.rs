@@ -66,6 +66,40 @@ pub fn image_is_missing(trial: &mut Trial<'_>) -> Result<String> {
     Ok(seen)
 }
 
+/// F10.
+pub fn image_is_deleted(trial: &mut Trial<'_>) -> Result<String> {
+    const DELETED: &str = "registry.k8s.io/kube-scheduler:deleted";
+    for machine in &trial.machines {
+        machine.tag_image(IMAGES[0], DELETED)?;
+    }
+    // With this probe, the agent gives up after two minutes instead of four.
+    let probe = json!({"failureThreshold": 12});
+    let container = json!({"name": "kube-scheduler", "image": DELETED, "startupProbe": probe});
+    let patch = json!({"spec": {"containers": [container]}}).to_string();
+    let patches = json!([{"target": "kube-scheduler", "patch": patch}]);
+    let before = trial.edit_spec(|spec| spec["patches"] = patches)?;
+    // From this step on, etcd has yet to open a window, and the old pod has yet to end.
+    let machine = block_until("all images to be pulled", LIMIT, || {
+        let rollout = trial.cluster.status()?["rollout"].take();
+        ensure!(rollout["step"] == "Restart", "{rollout:#}");
+        let mut machines = trial.machines.iter();
+        let found = machines.find(|machine| rollout["machine"] == machine.name());
+        found.context("no machine is on record")
+    })?;
+    machine.exec(&["ctr", "-n", "k8s.io", "images", "remove", DELETED])?;
+    let (taken_back, why) = wait_failed(&trial.cluster, LIMIT)?;
+    ensure!(taken_back == machine.name(), "{taken_back}: {why}");
+    ensure!(why.starts_with("kube-scheduler has not answered"), "{why}");
+    ensure!(!why.contains("with its old files"), "{why}");
+    let journal = machine.journal("kubelet")?;
+    let is_pull = |line: &str| line.contains("ErrImagePull") && line.contains(DELETED);
+    ensure!(journal.lines().any(is_pull), "the kubelet has not pulled");
+    let changed = trial.with_text(DELETED)?;
+    ensure!(changed.is_empty(), "{changed:?}");
+    trial.set_spec(&before)?;
+    Ok(format!("{taken_back}: {why}"))
+}
+
 /// F29.
 pub fn nobody_leads(trial: &mut Trial<'_>) -> Result<String> {
     trial.change()?;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::Result;
 
 use super::{FAULTS, LEFT_OUT};
+use crate::reliability;
 
 /// Maximum length of a result, in characters.
 const LONGEST: usize = 300;
@@ -19,24 +20,37 @@ pub struct Outcome {
     pub took: Duration,
 }
 
-/// The section of docs/reliability.md. `outcomes` are those of the first faults.
-pub fn section(outcomes: &[Option<Outcome>]) -> String {
+/// Rewrites the section of docs/reliability.md. Faults that were not run keep their rows.
+pub fn update(outcomes: &[Option<Outcome>]) -> Result<()> {
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reliability.md");
+    let before = std::fs::read_to_string(file)?;
+    reliability::write("machine_faults", &section(outcomes, &before))
+}
+
+/// The section of docs/reliability.md. `outcomes` are those of the first faults, and `before` may have rows for others.
+fn section(outcomes: &[Option<Outcome>], before: &str) -> String {
     let mut text = String::from(
         "## Faults on real machines\n\n\
          `make soak` injects the faults of [faults.md](faults.md) into three running machines, one after another,\n\
          while a client writes through the load balancer. A fault passes if the outcome is as expected and writes\n\
-         never stop for 15 s. After the repair, all machines have to run what the spec says, all API servers have to\n\
-         answer, and etcd must have its founding members. To rewrite this section:\n\n\
-         ```sh\nUPDATE=1 cargo test --test machines e2e::faults -- --ignored\n```\n\n\
+         never stop for 15 s, except in F35, where etcd refuses them. After the repair, all machines have to run what\n\
+         the spec says, all API servers have to answer, and etcd must have its founding members. To rewrite this\n\
+         section, or with `SEEDBED_FAULTS=F4,F23` only these rows:\n\n\
+         ```sh\nUPDATE=1 cargo test --test machines e2e::faults::machines_that_change -- --ignored\n```\n\n\
          | # | What is done | Expected | Seen | Longest gap of writes | Time | Verdict |\n\
          |---|---|---|---|---|---|---|\n",
     );
     for (index, fault) in FAULTS.iter().enumerate() {
         let outcome = outcomes.get(index).and_then(Option::as_ref);
-        let seen = outcome.map_or_else(|| "not run yet | | |".to_owned(), cells);
-        let (number, done, expected) = (fault.number, fault.done, fault.expected);
+        let start = format!(
+            "| {} | {} | {} | ",
+            fault.number, fault.done, fault.expected
+        );
+        let mut rows = before.lines();
+        let kept = rows.find_map(|row| row.strip_prefix(&start)?.strip_suffix(" |"));
+        let seen = outcome.map_or_else(|| kept.unwrap_or("not run yet | | |").to_owned(), cells);
         // Writing to a String cannot fail.
-        let _ = writeln!(text, "| {number} | {done} | {expected} | {seen} |");
+        let _ = writeln!(text, "{start}{seen} |");
     }
     text += "\nThese are not injected:\n\n| # | Why |\n|---|---|\n";
     for (numbers, why) in LEFT_OUT {
@@ -61,6 +75,6 @@ fn cells(outcome: &Outcome) -> String {
 /// Writes the section to a file of its own, and returns its path.
 pub fn store(outcomes: &[Option<Outcome>]) -> Result<PathBuf> {
     let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join("faults.md");
-    std::fs::write(&file, section(outcomes))?;
+    std::fs::write(&file, section(outcomes, ""))?;
     Ok(file)
 }

@@ -84,6 +84,38 @@ impl<'a> Trial<'a> {
         )
     }
 
+    /// Changes the spec in one write. Returns the spec from before.
+    pub fn edit_spec(&self, change: impl FnOnce(&mut Value)) -> Result<Value> {
+        let before = self.spec()?;
+        let mut spec = before.clone();
+        change(&mut spec);
+        self.set_spec(&spec)?;
+        Ok(before)
+    }
+
+    /// Replaces the whole spec.
+    pub fn set_spec(&self, spec: &Value) -> Result<()> {
+        let operation = json!({"op": "replace", "path": "/spec", "value": spec});
+        edit(&self.cluster, &operation)
+    }
+
+    fn spec(&self) -> Result<Value> {
+        Ok(self.cluster.stage.get("controlplane", &self.cluster.name)?["spec"].take())
+    }
+
+    /// Checks that a change is held with these texts before its first machine, and takes it back, which saves a rollout.
+    /// Returns the message.
+    pub fn check_held(&mut self, texts: &[&str]) -> Result<String> {
+        let (spec, argument) = (self.spec()?, self.argument.clone());
+        self.change()?;
+        let seen = self.wait_said("Held", texts)?;
+        let changed = self.changed()?;
+        ensure!(changed.is_empty(), "{changed:?}");
+        self.set_spec(&spec)?;
+        self.argument = argument;
+        Ok(seen)
+    }
+
     /// The newest argument of the schedulers: `--name=value`.
     pub fn argument(&self) -> &str {
         &self.argument
@@ -154,6 +186,20 @@ impl<'a> Trial<'a> {
         })
     }
 
+    /// Waits until the message of a condition has all these texts, and returns it.
+    pub fn wait_condition(&self, condition: &str, texts: &[&str]) -> Result<String> {
+        block_until(&format!("{condition} to say {texts:?}"), LIMIT, || {
+            let status = self.cluster.status()?;
+            let all = status["conditions"].as_array().context("no conditions")?;
+            let found = all.iter().find(|found| found["type"] == condition);
+            let message = found.and_then(|found| found["message"].as_str());
+            let message = message.unwrap_or_default();
+            let has_all = texts.iter().all(|text| message.contains(text));
+            ensure!(has_all, "{condition} says {message:?}");
+            Ok(message.to_owned())
+        })
+    }
+
     /// Approves the plan as a person does, which also retries a failed change.
     pub fn approve(&self) -> Result<()> {
         approve(&self.cluster, &hash_to_approve(&self.cluster)?)
@@ -191,13 +237,14 @@ impl<'a> Trial<'a> {
 }
 
 /// The last change with a restart, from the journal of a machine's agent.
-fn last_change(machine: &Machine) -> Result<Value> {
+pub fn last_change(machine: &Machine) -> Result<Value> {
     let notes = machine.file(&format!("{AGENT_STATE_FOLDER}/journal.json"));
     let mut notes: Value = serde_json::from_slice(&fs::read(notes)?)?;
     Ok(notes["restart"].take())
 }
 
-fn is_at_work(change: &Value) -> bool {
+/// Whether such a change has steps that its agent has not noted as done.
+pub fn is_at_work(change: &Value) -> bool {
     let steps = change["steps"].as_array();
     steps.is_some_and(|steps| !steps.is_empty())
 }

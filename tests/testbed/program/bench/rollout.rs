@@ -1,14 +1,15 @@
-//! Changes an argument of the API servers on three running machines while clients use the load balancer.
+//! Changes an argument of the API servers on three running machines while clients use the load balancer. Then changes it
+//! again behind a load balancer that only checks the port.
 
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use serde_json::json;
+use serde_json::{Value, json};
 use testbed::clients::{EVERYTHING, Load, Seen};
-use testbed::example;
 use testbed::progress::{Progress, say};
 use testbed::stage::Stage;
 use testbed::wait::{self, block_until};
+use testbed::{example, loadbalancer};
 
 use super::operator::Operator;
 use super::report::{Report, millis, seconds};
@@ -20,7 +21,7 @@ const GAP_GOAL: Duration = Duration::from_millis(300);
 const LIMIT: Duration = Duration::from_secs(1200);
 const NAME: &str = "rollout";
 /// The argument that the API servers get.
-const ARGUMENT: (&str, &str) = ("audit-log-maxage", "30");
+const ARGUMENT: &str = "audit-log-maxage";
 
 /// Measures the time from `kubectl apply` until all machines are up to date.
 pub fn measure(stage: &Stage, report: &mut Report) -> Result<()> {
@@ -29,20 +30,36 @@ pub fn measure(stage: &Stage, report: &mut Report) -> Result<()> {
     let mut object = example::with_agents(NAME)?;
     trio.found(&object, None)?;
 
+    let (took, seen) = roll_out(&trio, &mut object, "30")?;
+    tell(took, &seen, report);
+
+    let _load_balancer = loadbalancer::check_only_ports(&stage.state)?;
+    let (took, seen) = roll_out(&trio, &mut object, "31")?;
+    for failure in &seen.failures {
+        say(&format!("{} has failed: {}", failure.request, failure.why));
+    }
+    report.figure(
+        "the same behind a load balancer that only checks the port: failed requests",
+        failed_requests(took, &seen),
+    );
+    Ok(())
+}
+
+/// Gives the argument this value. Returns how long that took, and what clients saw meanwhile.
+fn roll_out(trio: &Trio<'_>, object: &mut Value, value: &str) -> Result<(Duration, Seen)> {
+    let stage = trio.stage;
     let kubeconfig = stage.workload_kubeconfig(NAME)?;
     let load = Load::begin(&stage.state, &kubeconfig, stage.seed.netns(), &EVERYTHING)?;
-    let (name, value) = ARGUMENT;
-    object["spec"]["apiServer"] = json!({"extraArgs": [{"name": name, "value": value}]});
+    object["spec"]["apiServer"] = json!({"extraArgs": [{"name": ARGUMENT, "value": value}]});
     let progress = Progress::start("API servers get another argument");
     let began = Instant::now();
-    trio.apply(&object)?;
+    trio.apply(object)?;
     trio.wait_up_to_date(NAME, LIMIT)?;
     let took = began.elapsed();
     progress.done();
     let seen = load.end()?;
-    check_arguments(stage)?;
-    tell(took, &seen, report);
-    Ok(())
+    check_arguments(stage, value)?;
+    Ok((took, seen))
 }
 
 fn tell(took: Duration, seen: &Seen, report: &mut Report) {
@@ -55,18 +72,10 @@ fn tell(took: Duration, seen: &Seen, report: &mut Report) {
     for failure in &seen.failures {
         say(&format!("a request has failed: {failure:?}"));
     }
-    let requests = seen.answered + seen.sent_away + seen.known + seen.failed;
     report.goal(
         "the same: failed requests through the load balancer, on new and kept connections",
         "0",
-        format!(
-            "{} of {requests}, {:.0} a second; {} were repeated because an API server had asked for it, and {} failed as they \
-             do without Seedbed",
-            seen.failed,
-            f64::from(requests) / took.as_secs_f64(),
-            seen.sent_away,
-            seen.known,
-        ),
+        failed_requests(took, seen),
         seen.failed == 0,
     );
     report.goal(
@@ -77,10 +86,21 @@ fn tell(took: Duration, seen: &Seen, report: &mut Report) {
     );
 }
 
+fn failed_requests(took: Duration, seen: &Seen) -> String {
+    let requests = seen.answered + seen.sent_away + seen.known + seen.failed;
+    format!(
+        "{} of {requests}, {:.0} a second; {} were repeated because an API server had asked for it, and {} failed as they do \
+         without Seedbed",
+        seen.failed,
+        f64::from(requests) / took.as_secs_f64(),
+        seen.sent_away,
+        seen.known,
+    )
+}
+
 /// Checks that all API servers run with the argument. The API shows this a moment later.
-fn check_arguments(stage: &Stage) -> Result<()> {
-    let (name, value) = ARGUMENT;
-    let wanted = format!("\"--{name}={value}\"");
+fn check_arguments(stage: &Stage, value: &str) -> Result<()> {
+    let wanted = format!("\"--{ARGUMENT}={value}\"");
     let selector = ["-l", "component=kube-apiserver"];
     let commands = "-o=jsonpath={.items[*].spec.containers[0].command}";
     let get = ["-n", "kube-system", "get", "pods", commands];

@@ -10,6 +10,7 @@ use seedbed::crd::ControlPlane;
 use serde_json::Value;
 use testbed::loadbalancer::LoadBalancer;
 use testbed::machine::{Machine, kubeadm};
+use testbed::progress::say;
 use testbed::rootfs::Rootfs;
 use testbed::stage::{Inventory, NAMESPACE, Stage, check_up_to_date};
 use testbed::wait::{Hopeless, until_within};
@@ -137,11 +138,18 @@ impl<'a> Trio<'a> {
     pub fn wait_up_to_date(&self, name: &str, limit: Duration) -> Result<()> {
         let waited = seed::with_client(self.stage, |client| async move {
             let api: Api<ControlPlane> = Api::namespaced(client, NAMESPACE);
-            let mut went_on = Instant::now();
+            let began = Instant::now();
+            let (mut went_on, mut said) = (began, String::new());
             until_within("every machine to be up to date", limit, async || {
                 tokio::time::sleep(LOOK).await;
                 let object = serde_json::to_value(api.get(name).await?)?;
-                let phase = &object["status"]["rollout"]["phase"];
+                let rollout = &object["status"]["rollout"];
+                let message = rollout["message"].as_str().unwrap_or_default();
+                if message != said {
+                    message.clone_into(&mut said);
+                    say(&format!("{:>4} s  {message}", began.elapsed().as_secs()));
+                }
+                let phase = &rollout["phase"];
                 if phase != "Failed" && phase != "AwaitingApproval" {
                     went_on = Instant::now();
                 }
