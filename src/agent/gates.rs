@@ -7,9 +7,8 @@ use kube::{Client, Config};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-use super::pause;
 use crate::bounds::Bound;
-use crate::machine::{PodProbe, RestartStep};
+use crate::machine::{API_SERVER_PAUSE, PodProbe, RestartStep};
 
 /// Interval between probes. A pod that restarts is away for longer.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -51,7 +50,7 @@ pub(super) async fn wait<K: Future<Output = ()>>(
             watch(step, probe, || gate.check(), free).await
         }
         None if *step == RestartStep::Pause => {
-            sleep(pause::LENGTH).await;
+            sleep(API_SERVER_PAUSE).await;
             Ok(())
         }
         None if matches!(step, RestartStep::Write(_)) || step.readies_kubelet() => Ok(()),

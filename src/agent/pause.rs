@@ -2,32 +2,14 @@
 //!
 //! Its manifest comes back in any case, because the member may stay after all. Without a member, it never becomes ready.
 
-use std::time::Duration;
-
 use super::journal::Restart;
 use crate::machine::{MachinePod, ReportedFile, RestartStep};
-
-/// How long the API server stays away after it has ended. Another operator may have to take over meanwhile.
-pub(super) const LENGTH: Duration = Duration::from_secs(90);
 
 /// The steps of a pause. The last one waits for no answer, which an API server without etcd does not give.
 pub(super) fn steps() -> Vec<RestartStep> {
     let pod = MachinePod::ApiServer;
     let back = RestartStep::Write(vec![pod.manifest()]);
     vec![RestartStep::Stop(pod), RestartStep::Pause, back]
-}
-
-/// Makes a pause under way last for another [`LENGTH`] at least, under this `name`. `false`: the change is no pause, or
-/// its manifest is coming back.
-pub(super) fn extend(restart: &mut Restart, name: &str) -> bool {
-    if !restart.steps.contains(&RestartStep::Pause) {
-        return false;
-    }
-    if matches!(restart.steps[..], [RestartStep::Pause, _]) {
-        restart.steps.insert(1, RestartStep::Pause);
-    }
-    name.clone_into(&mut restart.name);
-    true
 }
 
 /// Adds the manifest that a pause has taken away to the files that were `found`, or the machine would look outdated.

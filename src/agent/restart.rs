@@ -27,10 +27,12 @@ pub(super) fn begin(
     now: Timestamp,
 ) -> Result<(), ChangeError> {
     let mut journal = changes::resume(settings)?;
-    if let Some(last) = &mut journal.restart
-        && (last.name == name || change.pauses_api_server && pause::extend(last, name))
+    if journal
+        .restart
+        .as_ref()
+        .is_some_and(|last| last.name == name)
     {
-        return Ok(journal.write(&settings.state)?);
+        return Ok(());
     }
     let found = changes::check(settings, change, &journal, now)?;
     let old = |path: &str| -> Result<ReportedFile, Refusal> {

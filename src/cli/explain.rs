@@ -242,7 +242,11 @@ fn under_way(pending: &PendingOperation) -> String {
         let _ = write!(text, "; because {reason}");
     }
     if let Some(message) = &pending.message {
-        let _ = write!(text, "; the last try failed: {message}");
+        let what = match pending.is_delayed() {
+            true => "it is given up once its API server is back, unless this ends",
+            false => "the last try failed",
+        };
+        let _ = write!(text, "; {what}: {message}");
     }
     text
 }

@@ -75,8 +75,11 @@ pub fn list_items(mut document: Value) -> Vec<Value> {
     let Value::Array(mut items) = document["items"].take() else {
         return Vec::new();
     };
+    // Each item gets a copy, and no real kind or group has a longer name.
+    let is_name = |name: &Value| name.as_str().is_some_and(|name| name.len() <= 256);
+    let are_names = is_name(&kind) && is_name(&document["apiVersion"]);
     for item in items.iter_mut().filter_map(Value::as_object_mut) {
-        if !item.contains_key("kind") && !item.contains_key("apiVersion") {
+        if are_names && !item.contains_key("kind") && !item.contains_key("apiVersion") {
             item.insert("kind".to_owned(), kind.clone());
             item.insert("apiVersion".to_owned(), document["apiVersion"].clone());
         }
@@ -89,6 +92,15 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn items_get_the_kind_of_their_list_unless_that_takes_much_memory() {
+        let items = |version: &str| {
+            list_items(json!({"apiVersion": version, "kind": "SecretList", "items": [{}]}))
+        };
+        assert_eq!(items("v1"), [json!({"apiVersion": "v1", "kind": "Secret"})]);
+        assert_eq!(items(&"v".repeat(1000)), [json!({})]);
+    }
 
     #[test]
     fn depth_counts_mappings_and_lists() {

@@ -50,7 +50,7 @@ pub use report::{
 pub use running::{
     PodProbe, etcd_folders, kubelet_probe, main_image, new_in_manifest, pod_probe, says_the_same,
 };
-pub use steps::{RestartStep, needed_steps, restart_steps};
+pub use steps::{API_SERVER_PAUSE, RestartStep, needed_steps, restart_steps};
 
 /// The desired state of a machine, as `spec` is that of a Kubernetes object.
 #[derive(Clone, Default, PartialEq, Eq, Deserialize, Serialize)]

@@ -2,11 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use super::MachinePod;
 use crate::domain::KubeVersion;
+
+/// How long [`RestartStep::Pause`] lasts. Another operator may have to take over meanwhile.
+pub const API_SERVER_PAUSE: Duration = Duration::from_secs(90);
 
 /// A step of such a change. It is idempotent.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]

@@ -96,12 +96,20 @@ pub(crate) fn control_plane_clash(
 ) -> Option<Clash> {
     let proxy = kube_proxy::sockets(cluster, daemon_set);
     let mut machines = cluster.machines.iter().chain(&cluster.spares);
-    machines.find_map(|machine| machine_clash(cluster, machine, &proxy))
+    machines.find_map(|machine| {
+        let render = |owner: ArgOwner| static_pods::rendered(cluster, machine, owner);
+        StaticPods::clash(machine, &render, &|pods| {
+            machine_clash(cluster, machine, pods, &proxy)
+        })
+    })
 }
 
-fn machine_clash(cluster: &ControlPlane, machine: &Machine, proxy: &[Socket]) -> Option<Clash> {
-    let render = |owner: ArgOwner| static_pods::rendered(cluster, machine, owner);
-    let pods = StaticPods::of(machine, &render);
+fn machine_clash(
+    cluster: &ControlPlane,
+    machine: &Machine,
+    pods: &StaticPods<'_>,
+    proxy: &[Socket],
+) -> Option<Clash> {
     let (owner, args) = (
         ArgOwner::ApiServer,
         &cluster.api_server.component.extra_args,
@@ -156,13 +164,15 @@ pub(crate) fn etcd_machine_clash(cluster: &EtcdCluster, machine: &Machine) -> Op
         let (folder, alone) = (&cluster.certificates_dir, InitialCluster::alone(machine));
         etcd::pod(members, folder, machine, &alone, order, Profile::Standard).ok()
     };
-    let mut all = Vec::new();
-    all.extend(agent(cluster.agent.as_ref(), machine.address));
-    StaticPods::of(machine, &render).etcd(&mut all, "spec.extraArgs", &members.extra_args);
-    let host = Host::from(machine);
-    let kubelet = KubeletOf::new(&cluster.kubelet, host, order, LOOPBACK);
-    kubelet.add(&mut all, &|| standalone_configuration(cluster, host).ok());
-    first_clash(&all, host.name)
+    StaticPods::clash(machine, &render, &|pods| {
+        let mut all = Vec::new();
+        all.extend(agent(cluster.agent.as_ref(), machine.address));
+        pods.etcd(&mut all, "spec.extraArgs", &members.extra_args);
+        let host = Host::from(machine);
+        let kubelet = KubeletOf::new(&cluster.kubelet, host, order, LOOPBACK);
+        kubelet.add(&mut all, &|| standalone_configuration(cluster, host).ok());
+        first_clash(&all, host.name)
+    })
 }
 
 /// The first clash among `all` and the kubelet of a Node.

@@ -9,6 +9,7 @@ pub mod machines;
 pub mod membership;
 mod restored;
 pub mod rollout;
+mod timer;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

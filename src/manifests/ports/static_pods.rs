@@ -17,6 +17,9 @@ use crate::manifests::{apiserver, controller_manager, etcd, scheduler};
 use crate::pki::Authority;
 use crate::versions::release;
 
+/// How many URLs of a list are checked. Each is compared with all others, on every machine.
+const URLS: usize = 32;
+
 const OWNERS: [ArgOwner; 4] = [
     ArgOwner::ApiServer,
     ArgOwner::ControllerManager,
@@ -55,12 +58,14 @@ struct PatchedPod<'a> {
     outcome: Outcome<'a>,
     /// Its final flags; `None`: they are not known.
     flags: Option<Vec<Arg>>,
+    /// Whether to look for the patch that sets a flag, which applies the patches several times.
+    names_patch: bool,
 }
 
 impl PatchedPod<'_> {
     /// The path of the patch that gives a flag its final value, or takes it away.
     fn setter(&self, flag: &str) -> Option<String> {
-        let last = last_value(self.flags.as_deref()?, flag);
+        let last = last_value(self.flags.as_deref().filter(|_| self.names_patch)?, flag);
         self.outcome.cause(&|pod| {
             let flags = flags_of(&pod["spec"], self.owner.program());
             flags.is_some_and(|flags| last_value(&flags, flag) == last)
@@ -77,8 +82,22 @@ pub(super) struct StaticPods<'a> {
 }
 
 impl<'a> StaticPods<'a> {
+    /// The clash that `find` finds among these pods. Only if there is one does it run again, to name the patch.
+    pub(super) fn clash(
+        machine: &'a Machine,
+        render: &'a dyn Fn(ArgOwner) -> Option<Pod>,
+        find: &dyn Fn(&Self) -> Option<Clash>,
+    ) -> Option<Clash> {
+        let mut pods = Self::of(machine, render);
+        find(&pods)?;
+        for pod in &mut pods.patched {
+            pod.names_patch = true;
+        }
+        find(&pods)
+    }
+
     /// Renders only the pods whose containers have patches.
-    pub(super) fn of(machine: &'a Machine, render: &'a dyn Fn(ArgOwner) -> Option<Pod>) -> Self {
+    fn of(machine: &'a Machine, render: &'a dyn Fn(ArgOwner) -> Option<Pod>) -> Self {
         let mut patched = Vec::new();
         for owner in OWNERS {
             if has_patched_container(machine, owner)
@@ -90,6 +109,7 @@ impl<'a> StaticPods<'a> {
                     owner,
                     outcome,
                     flags,
+                    names_patch: false,
                 });
             }
         }
@@ -143,7 +163,7 @@ impl<'a> StaticPods<'a> {
         for (list, defaults, port) in lists {
             let given = last_value(args, list);
             let before: Vec<SocketAddr> = match given {
-                Some(urls) => sockets(urls).collect(),
+                Some(urls) => sockets(urls).take(URLS).collect(),
                 None => defaults
                     .iter()
                     .map(|at| SocketAddr::new(*at, port))
@@ -159,7 +179,7 @@ impl<'a> StaticPods<'a> {
             };
             let urls = last_value(pod.flags.as_deref().unwrap_or_default(), list);
             let setter = pod.setter(list);
-            for at in sockets(urls.unwrap_or_default()) {
+            for at in sockets(urls.unwrap_or_default()).take(URLS) {
                 let from = before.iter().copied().find(|old| old.port() == at.port());
                 let patch = setter.clone().filter(|_| !before.contains(&at));
                 let moved = patch.map(|patch| Move {

@@ -40,23 +40,14 @@ fn a_machine_does_not_look_outdated_or_edited_meanwhile() {
     assert_eq!((report.files, report.edited), (before, Vec::new()));
 }
 
-/// An operator that takes over records the removal anew.
-#[test]
-fn another_request_makes_it_longer_but_not_endless() {
-    let machine = paused();
-    for name in ["second", "third", "fourth"] {
-        pause(&machine, name).unwrap();
-    }
-    assert_eq!(machine.report().restart.unwrap().name, "fourth");
-    let steps = machine.go_on().unwrap();
-    assert_eq!(steps.iter().filter(|step| *step == "pause").count(), 2);
-    assert!(machine.has(&[]));
-}
-
 #[test]
 fn it_does_not_overlap_with_another_change() {
     let is_busy = |begun| matches!(begun, Err(ChangeError::Refused(Refusal::Busy(_))));
     assert!(is_busy(paused().begin(&[(ETCD, "new")], "other")));
+    assert!(
+        is_busy(pause(&paused(), "second")),
+        "nothing makes it longer"
+    );
     let machine = Machine::new();
     machine.begin(&[(ETCD, "new")], "other").unwrap();
     assert!(is_busy(pause(&machine, "first")));

@@ -27,13 +27,13 @@ pub fn awaited(etcd: Option<&EtcdCluster>) -> Option<(&str, &str)> {
     Some((machine?, &pending.started_at))
 }
 
-/// The change for that machine's agent. `None`: it has got it, it is silent, or no other API server could serve its clients.
+/// The change for that machine's agent. `None`: it has got it, it is busy or silent, or no other API server could serve its clients.
 pub fn pause(etcd: Option<&EtcdCluster>, live: &Live) -> Option<Change> {
     let (machine, since) = awaited(etcd)?;
     let name = format!("removal since {since}");
     let account = live.answers.account(&machine.parse().ok()?)?;
     let last = account.last_restart.as_ref();
-    let is_told = last.is_some_and(|last| last.name == name);
+    let is_told = last.is_some_and(|last| last.name == name) || account.is_restarting();
     let mut others = live.api_servers.keys();
     let is_spared = others.any(|other| other.as_str() != machine && live.is_ready(other));
     (is_spared && !is_told).then(|| Change::pause(machine, name))

@@ -9,6 +9,7 @@ use super::super::observed::Observed;
 use super::inputs::{
     accepted_rollback, goal, loss_timeout, operation, pending, recorded, removal_delay,
 };
+use super::timer::Timer;
 use super::{Times, ledger};
 use crate::crd::{Decision as Row, EtcdClusterStatus, Ledger, PendingOperation};
 use crate::domain::rfc3339;
@@ -21,10 +22,6 @@ use crate::membership::{
 const KEPT_DECISIONS: usize = 20;
 /// How often a silence is updated in the status until `nodeLoss.timeout`.
 const SILENCE_STEPS: u64 = 5;
-/// Pause before the second attempt at a step. It doubles each time.
-const FIRST_PAUSE: Duration = Duration::from_secs(5);
-/// Longest pause between attempts.
-const LONGEST_PAUSE: Duration = Duration::from_secs(120);
 
 /// What is known of the membership, and what is done about it.
 #[derive(Debug)]
@@ -118,10 +115,10 @@ pub fn membership(
     // An earlier process may have made a call until this one began to watch.
     let tried_at = observed.tried_at.max(history.watching_since());
     let delay = removal_delay(&observed.cluster);
-    let due = |recorded| is_due(recorded, tried_at, delay, times.steady);
+    let timer = |recorded| Timer::of(recorded, tried_at, delay, times.steady);
     match (operation, status.pending_operation.as_ref()) {
         (Some(operation), Some(recorded)) => {
-            membership.resolve(operation, recorded, ledger, due(recorded), times);
+            membership.resolve(operation, recorded, ledger, timer(recorded), times);
             // Steps that only wait for this operation are decided on afterwards.
             let held = &mut membership.decision.held;
             held.retain(|held| held.by != Invariant::OneInFlight);
@@ -141,7 +138,7 @@ impl Membership {
         operation: Operation,
         recorded: &PendingOperation,
         ledger: &mut Ledger,
-        is_due: bool,
+        timer: Timer,
         times: Times,
     ) {
         let now = times.wall;
@@ -156,12 +153,23 @@ impl Membership {
                 };
                 self.note(now, &operation.step, how);
             }
+            // The next removal could take the last API server that runs. Repairs do not wait.
+            Outcome::Abandon(why)
+                if timer.is_api_server_away
+                    && self.facts.voters().all(|voter| voter.loss.is_none()) =>
+            {
+                let message = Some(why.chars().take(4096).collect());
+                self.pending = Some(PendingOperation {
+                    message,
+                    ..recorded.clone()
+                });
+            }
             Outcome::Abandon(why) => {
                 self.pending = None;
                 self.note(now, &operation.step, &format!("given up: {why}"));
             }
             Outcome::Wait(_) => {}
-            Outcome::Retry if is_due => self.make(operation, recorded.clone()),
+            Outcome::Retry if timer.is_due => self.make(operation, recorded.clone()),
             Outcome::Retry => {}
         }
     }
@@ -293,10 +301,10 @@ impl Membership {
 /// The operation in words, and how often it was tried.
 pub fn words(pending: &PendingOperation) -> String {
     let words = operation(pending).map_or_else(|why| why, |operation| operation.step.to_string());
-    match pending.attempts {
-        _ if pending.is_delayed() => format!("{words}, once its API server has had time to stop"),
-        Some(tries) => format!("{words}, try {tries}"),
-        None => words,
+    match (pending.attempts, pending.is_delayed()) {
+        (_, true) => format!("{words}, once its API server has had time to stop"),
+        (Some(tries), false) => format!("{words}, try {tries}"),
+        (None, false) => words,
     }
 }
 
@@ -344,28 +352,4 @@ fn wants_snapshot(facts: &Facts) -> bool {
         && !facts.snapshot_verified
         && facts.frozen.is_none()
         && facts.learners().any(|learner| ready(learner.progress))
-}
-
-/// Whether the pause after the last attempt, at `tried_at`, is over, or the `delay` of a removal before the first one.
-fn is_due(
-    recorded: &PendingOperation,
-    tried_at: Option<Timestamp>,
-    delay: Option<Duration>,
-    now: Timestamp,
-) -> bool {
-    let tries = u32::try_from(recorded.attempts.unwrap_or(0)).unwrap_or(0);
-    let (pause, tried_at) = match (tries.checked_sub(1), delay) {
-        (Some(last), _) => (
-            LONGEST_PAUSE.min(FIRST_PAUSE * 2u32.pow(last.min(10))),
-            tried_at,
-        ),
-        (None, Some(delay)) if recorded.is_delayed() => {
-            // The clock of an earlier operator may have been ahead.
-            let recorded_at = recorded.started_at.parse().ok().filter(|at| *at <= now);
-            (delay, tried_at.max(recorded_at))
-        }
-        (None, _) => return true,
-    };
-    let since = tried_at.map(|at| Duration::try_from(now.duration_since(at)).unwrap_or_default());
-    since.is_none_or(|since| since >= pause)
 }

@@ -52,9 +52,29 @@ fn the_member_stays_if_another_fails_or_the_spec_changes_meanwhile() {
     for change in changes {
         let mut world = shrinking("30s");
         change(&mut world);
-        assert!((0..60).all(|_| World::made(&world.after(1)).is_none()));
+        assert!((1..180).all(|_| World::made(&world.after(1)).is_none()));
+        assert!(world.pending().is_some(), "its API server may be away");
+        world.after(1);
         assert_eq!(world.pending(), None);
     }
+}
+
+#[test]
+fn a_voter_that_misses_a_probe_does_not_start_it_anew() {
+    let mut world = shrinking("30s");
+    world.silent = vec!["cp-2"];
+    world.after(5);
+    world.silent.clear();
+    assert_eq!(seconds_until_the_call(&mut world), Some(25));
+}
+
+#[test]
+fn a_repair_does_not_wait_for_the_api_server() {
+    let mut world = shrinking("300s");
+    world.silent = vec!["cp-2"];
+    world.lose("cp-2");
+    assert!(seconds_until_the_call(&mut world).unwrap() < 100);
+    assert_eq!(world.pending().unwrap().machine.unwrap(), "cp-2");
 }
 
 #[test]
