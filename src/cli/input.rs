@@ -29,8 +29,14 @@ pub(super) fn read(path: &Path, limit: Bound) -> io::Result<Vec<u8>> {
     Ok(input)
 }
 
-/// Decodes a file as kubectl does: UTF-16 if a byte order mark says so, as with PowerShell, and otherwise UTF-8.
+/// Decodes a file as kubectl does: UTF-16 if a byte order mark says so, as with PowerShell, and otherwise UTF-8. JSON
+/// objects in a row, as `jq` prints them, become documents of YAML.
 pub(super) fn text(bytes: Vec<u8>) -> Option<String> {
+    let text = decoded(bytes)?;
+    Some(separate_json(&text).unwrap_or(text))
+}
+
+fn decoded(bytes: Vec<u8>) -> Option<String> {
     let unit = match bytes[..] {
         [0xff, 0xfe, ..] => u16::from_le_bytes,
         [0xfe, 0xff, ..] => u16::from_be_bytes,
@@ -43,8 +49,8 @@ pub(super) fn text(bytes: Vec<u8>) -> Option<String> {
     decoded.collect::<Result<_, _>>().ok()
 }
 
-/// Turns JSON objects in a row, as `jq` prints them, into documents of YAML. `None`: the text is something else.
-pub(super) fn separate_json(text: &str) -> Option<String> {
+/// `None`: the text is something else than several JSON objects.
+fn separate_json(text: &str) -> Option<String> {
     let text = Some(text.trim_start()).filter(|text| text.starts_with('{'))?;
     let mut objects = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
     let (mut documents, mut done) = (Vec::new(), 0);

@@ -235,7 +235,6 @@ fn documents(name: &str, text: Vec<u8>) -> Result<Vec<Value>, ManifestError> {
         return Err(ManifestError::TooLarge(name.to_owned()));
     }
     let text = input::text(text).ok_or_else(|| ManifestError::NotText(name.to_owned()))?;
-    let text = input::separate_json(&text).unwrap_or(text);
     let mut options = yaml::bounded();
     if let Some(budget) = &mut options.budget {
         // An inventory has more nodes than a patch.

@@ -34,7 +34,7 @@ use pki_folder::PkiFolder;
 /// FILE has ControlPlanes, EtcdClusters and NodePools of one namespace, and the Secrets and ConfigMaps that they
 /// refer to. Give the ControlPlane of each NodePool, and each EtcdCluster that a ControlPlane refers to.
 ///
-/// OUTPUT/MACHINE/ has the machine's files, each at its path on the machine and with its mode.
+/// OUTPUT/MACHINE/ has the machine's files, each at its path on the machine and with its mode, but no special bits.
 /// OUTPUT/MACHINE.json has the same files in one document, each with its owner, its hash and what has to be
 /// restarted when it changes. OUTPUT/MACHINE.user-data is the user data to boot the machine from. With the same
 /// certificates and founding, it is byte for byte what the operator publishes. OUTPUT/workload-objects.yaml has

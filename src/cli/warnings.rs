@@ -11,7 +11,7 @@ use crate::crd::HostPathMount;
 use crate::domain::{ControlPlane, EtcdCredentials, show};
 use crate::machine::MachineSpec;
 use crate::manifests::read_by;
-use crate::versions::unlisted_fields;
+use crate::versions::{newer_patch_note, unlisted_fields};
 
 /// The path of the kubelet's settings in a spec, and the kind of its configuration file.
 pub(super) const KUBELET: (&str, &str) = ("spec.kubelet.config", "KubeletConfiguration");
@@ -28,6 +28,8 @@ pub(super) fn warnings(control_plane: &ControlPlane, machines: &[&MachineSpec]) 
     if control_plane.endpoint.is_none() {
         found.push(NO_ENDPOINT.to_owned());
     }
+    let newer = newer_patch_note(control_plane.version);
+    found.extend(newer.map(|note| format!("spec.version: {note}")));
     let components = [
         ("apiServer", &control_plane.api_server.component),
         ("controllerManager", &control_plane.controller_manager),

@@ -2,7 +2,7 @@
 
 use super::ArgOwner;
 use super::faults::Fault;
-use crate::domain::show;
+use crate::domain::{is_go_duration, show};
 
 /// The cipher suites of Go's `crypto/tls`, and the two older names that Kubernetes and etcd still take.
 const CIPHER_SUITES: [&str; 27] = [
@@ -35,8 +35,58 @@ const CIPHER_SUITES: [&str; 27] = [
     "TLS_RSA_WITH_RC4_128_SHA",
 ];
 
-/// Why the program does not start with this value. An empty one stands for the default.
-pub(super) fn unfit_text(owner: ArgOwner, name: &str, value: &str) -> Option<Fault> {
+const AUDIT_MODES: &[&str] = &["batch", "blocking", "blocking-strict"];
+const SIGNATURES: &[&str] = &[
+    "RS256", "RS384", "RS512", "ES256", "ES384", "ES512", "PS256", "PS384", "PS512",
+];
+const LEVELS: &[&str] = &["debug", "info", "warn", "error", "dpanic", "panic", "fatal"];
+
+/// The only values that a flag takes, if they are few.
+fn choices(owner: ArgOwner, name: &str) -> Option<&'static [&'static str]> {
+    Some(match (owner, name) {
+        (ArgOwner::ApiServer, "audit-log-format") => &["json", "legacy"],
+        (ArgOwner::ApiServer, "audit-log-mode" | "audit-webhook-mode") => AUDIT_MODES,
+        (ArgOwner::ApiServer, "audit-log-version" | "audit-webhook-version") => {
+            &["audit.k8s.io/v1"]
+        }
+        (ArgOwner::ApiServer, "endpoint-reconciler-type") => &["lease", "master-count", "none"],
+        (ArgOwner::ApiServer, "oidc-signing-algs") => SIGNATURES,
+        (ArgOwner::ApiServer, "storage-backend") => &["etcd3"],
+        (ArgOwner::ApiServer, "storage-media-type") => &[
+            "application/json",
+            "application/yaml",
+            "application/vnd.kubernetes.protobuf",
+        ],
+        (ArgOwner::Etcd, "auto-compaction-mode") => &["periodic", "revision"],
+        (ArgOwner::Etcd, "log-format") => &["json", "console"],
+        (ArgOwner::Etcd, "log-level") => LEVELS,
+        (ArgOwner::Etcd, "logger") => &["zap"],
+        _ => return None,
+    })
+}
+
+fn unknown_choice(owner: ArgOwner, minor: u32, name: &str, value: &str) -> Option<Fault> {
+    let known = choices(owner, name)?;
+    let is_known = |one: &&str| match name {
+        // zap ignores case, and that of etcd 3.7 has another name for `warn`.
+        "log-level" => {
+            let level = one.to_lowercase();
+            known.contains(&level.as_str()) || (level == "warning" && minor >= 7)
+        }
+        _ => known.contains(one),
+    };
+    let mut given = value.split(|c| c == ',' && name == "oidc-signing-algs");
+    let unknown = given.find(|one| !is_known(one))?;
+    let what = format!("{} is not a value that {name} takes", show(unknown));
+    Some(Fault::new(
+        ".value",
+        what,
+        format!("write {}", known.join(" or ")),
+    ))
+}
+
+/// Why the program of this minor release does not start with this value. An empty one stands for the default.
+pub(super) fn unfit_text(owner: ArgOwner, minor: u32, name: &str, value: &str) -> Option<Fault> {
     let unless = |is_fit: bool| (!is_fit).then_some(value);
     let (unfit, what, fix) = match name {
         _ if value.is_empty() => return None,
@@ -75,7 +125,12 @@ pub(super) fn unfit_text(owner: ArgOwner, name: &str, value: &str) -> Option<Fau
             "is not a cipher suite",
             "write names such as TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, with only commas between them",
         ),
-        _ => return None,
+        "auto-compaction-retention" => (
+            unless(value.parse::<u64>().is_ok() || is_go_duration(value)),
+            "is neither a whole number nor a duration",
+            "write a duration such as 5m or 24h, or a number of hours or revisions",
+        ),
+        _ => return unknown_choice(owner, minor, name, value),
     };
     unfit.map(|text| Fault::new(".value", format!("{} {what}", show(text)), fix))
 }

@@ -107,7 +107,7 @@ pub(crate) fn flag_faults(owner: ArgOwner, minor: u32, arg: &Arg) -> Vec<Fault> 
         );
         faults.push(Fault::new(".value", what, format!("write {wanted}")));
     }
-    faults.extend(unfit_text(owner, name, value));
+    faults.extend(unfit_text(owner, minor, name, value));
     faults.extend(unknown_names(owner, minor, name, value));
     faults.extend(match (owner, name) {
         (ArgOwner::ApiServer, "runtime-config") => unknown_apis(minor, value),

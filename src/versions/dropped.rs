@@ -120,6 +120,66 @@ pub(super) const ADVICE: [(&str, &[&str], &str); 18] = [
     ),
 ];
 
+const NO_TLS: &str = "remove it: nothing is served without TLS since v1.24";
+const SERVERS: &[&str] = &["kube-controller-manager", "kube-scheduler"];
+
+/// Programs, flags that they had dropped before the oldest supported release but that guides still have, and the fix.
+const LONG_GONE: [(&[&str], &[&str], &str); 9] = [
+    (
+        &["kube-apiserver"],
+        &["address", "insecure-bind-address", "insecure-port", "port"],
+        NO_TLS,
+    ),
+    (
+        &["kube-apiserver"],
+        &["kubelet-https"],
+        "remove it: kubelets are only asked over TLS since v1.22",
+    ),
+    (
+        &["kube-apiserver"],
+        &["service-account-api-audiences"],
+        "write api-audiences instead, its only name since v1.25",
+    ),
+    (SERVERS, &["port"], NO_TLS),
+    (
+        SERVERS,
+        &["address"],
+        "write bind-address instead, or remove it: nothing is served without TLS since v1.24",
+    ),
+    (
+        &["kube-controller-manager"],
+        &["pod-eviction-timeout"],
+        "remove it: since v1.27, the API server's default-not-ready-toleration-seconds and default-unreachable-toleration-seconds take its place",
+    ),
+    (
+        &["kubelet"],
+        &["cni-bin-dir", "cni-conf-dir", "network-plugin"],
+        "remove it: only the container runtime sets up the network of pods since v1.24",
+    ),
+    (
+        &["kubelet"],
+        &["container-runtime"],
+        "remove it: every runtime is a remote one since v1.24, and criSocket names it",
+    ),
+    (
+        &[
+            "kube-apiserver",
+            "kube-controller-manager",
+            "kube-scheduler",
+            "kubelet",
+        ],
+        &["alsologtostderr", "log-dir", "log-file", "logtostderr"],
+        "remove it: logs only go to standard error since v1.26",
+    ),
+];
+
+/// The fix for a flag that no supported release has, if it is a well-known old one.
+pub(super) fn long_gone(program: &str, name: &str) -> Option<&'static str> {
+    let mut entries = LONG_GONE.iter();
+    let entry = entries.find(|(of, names, _)| of.contains(&program) && names.contains(&name));
+    entry.map(|(_, _, fix)| *fix)
+}
+
 /// The fix for a dropped name. `locked` is the value that a feature gate was locked to in the last release that had it.
 pub(super) fn advice(program: &str, name: &str, locked: Option<bool>) -> Option<&'static str> {
     let mut entries = ADVICE.iter();

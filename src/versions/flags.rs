@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use super::dropped::advice;
+use super::dropped::{advice, long_gone};
 
 /// One flag per line: program, name, type of its value, first and last minor release. Generated from the programs themselves
 /// by `UPDATE=1 cargo test --test oracles known_flags`.
@@ -88,7 +88,10 @@ pub fn flag_type(
         since,
         instead: successor(name)
             .or_else(|| similar(flags.iter().filter(knows), name, dropped_after)),
-        advice: dropped_after.and_then(|_| advice(program, name, locked)),
+        advice: match dropped_after {
+            Some(_) => advice(program, name, locked),
+            None => long_gone(program, name),
+        },
     })
 }
 

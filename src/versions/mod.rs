@@ -31,7 +31,7 @@ pub use images::{
 };
 pub use release::{ArgumentOrder, Release};
 pub use releases::{
-    UnsupportedVersion, dropped_resources, newest, newest_known, newest_of, release,
+    UnsupportedVersion, dropped_resources, newer_patch_note, newest, newest_of, release,
     supported_minors,
 };
 pub use upgrade::{

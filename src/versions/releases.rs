@@ -36,9 +36,18 @@ pub fn release(version: KubeVersion) -> Result<&'static Release, UnsupportedVers
 }
 
 /// The newest known patch release of this version's minor, if the version is newer still.
-pub fn newest_known(version: KubeVersion) -> Option<KubeVersion> {
+pub(super) fn newest_known(version: KubeVersion) -> Option<KubeVersion> {
     let patch = minor(version)?.newest_patch;
     (version.patch > patch).then_some(KubeVersion { patch, ..version })
+}
+
+/// A note for people if a patch release is newer than this release of Seedbed knows.
+pub fn newer_patch_note(version: KubeVersion) -> Option<String> {
+    let known = newest_known(version)?;
+    Some(format!(
+        "{version} is newer than this release of Seedbed knows: machines get what kubeadm {known} writes, with images of \
+         {version}; see that its etcd and CoreDNS tags are right, or set them"
+    ))
 }
 
 /// The newest known patch release of a Kubernetes 1 minor.

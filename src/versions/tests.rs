@@ -1,5 +1,6 @@
 use std::collections::BTreeSet;
 
+use super::releases::newest_known;
 use super::*;
 use crate::crd::rules::KUBERNETES_MINORS;
 use crate::domain::KubeVersion;

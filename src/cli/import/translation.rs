@@ -17,6 +17,7 @@ use super::kubeadm::{
 use super::name::{explain_missing_name, object_name};
 use super::{by_hand, equivalents, host_files, repeated};
 use crate::bounds::Bound;
+use crate::cli::input;
 use crate::cli::warnings::NO_ENDPOINT;
 use crate::crd::{
     Certificates, ControlPlane, ControlPlaneSpec, CoreDns, Endpoint, EtcdSource, ExternalEtcd,
@@ -49,12 +50,12 @@ pub fn translate(input: &[u8], name: Option<&str>) -> Result<Translation, Import
     if input.len() > limit {
         return Err(ImportError::TooLarge { limit });
     }
-    let text = std::str::from_utf8(input).map_err(|error| ImportError::NotYaml {
+    let text = input::text(input.to_vec()).ok_or_else(|| ImportError::NotYaml {
         place: "it".to_owned(),
-        message: error.to_string(),
+        message: "it is neither UTF-8 nor UTF-16; save it as UTF-8".to_owned(),
     })?;
     let mut notes = Vec::new();
-    let documents = documents(text, &mut notes)?;
+    let documents = documents(&text, &mut notes)?;
     if documents.is_empty() {
         return Err(ImportError::Nothing);
     }

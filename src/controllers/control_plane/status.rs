@@ -19,7 +19,7 @@ use crate::controllers::agent_status::{agents_connected, in_use, of_kubelets, wi
 use crate::controllers::machine_secrets::plan::Blocked;
 use crate::controllers::write_status::{Fence, count};
 use crate::crd::{ControlPlane, ControlPlaneStatus, EtcdCluster, MachineStatus};
-use crate::domain::{KubeVersion, Machine};
+use crate::domain::Machine;
 use crate::kube_ext::events::EventSpec;
 use crate::objects::{adopted, ledger, names};
 use crate::resolve::control_plane::Resolved;
@@ -214,7 +214,7 @@ fn recorded_expiry(stored: &ControlPlaneStatus) -> BTreeMap<String, Timestamp> {
 fn published(conditions: &mut Conditions, facts: &Facts<'_>, resolved: &Resolved, probed: &Probed) {
     let (control_plane, live) = (&resolved.control_plane, &probed.live);
     let (stored, etcd) = (facts.object.status.as_ref(), facts.progress.etcd());
-    let text = of_a_newer_patch(control_plane.version);
+    let text = versions::newer_patch_note(control_plane.version).unwrap_or_default();
     conditions.set(MACHINE_CONFIGS_PUBLISHED, true, Reason::AsDesired, text);
     etcd_health(conditions, facts, live);
     agents_connected(conditions, &live.answers.agents);
@@ -252,16 +252,6 @@ fn published(conditions: &mut Conditions, facts: &Facts<'_>, resolved: &Resolved
         (false, _) => (Reason::NoApiServer, text),
     };
     conditions.set(AVAILABLE, serves, why, text);
-}
-
-/// A note if a patch release is newer than this release of Seedbed knows, else empty.
-fn of_a_newer_patch(version: KubeVersion) -> String {
-    versions::newest_known(version).map_or_else(String::new, |known| {
-        format!(
-            "{version} is newer than this release of Seedbed knows: machines get what kubeadm {known} writes, with \
-             images of {version}; see that its etcd and CoreDNS tags are right, or set them"
-        )
-    })
 }
 
 /// What a control plane with these machines lacks until it is complete. A Node that is registered but not Ready does not count,

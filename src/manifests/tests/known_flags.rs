@@ -322,11 +322,20 @@ fn patches_bring_nothing_that_ends_a_program() {
 #[test]
 fn texts_and_gates_of_etcd_are_spelt_as_the_program_wants() {
     let (etcd, kubelet) = ((ArgOwner::Etcd, 7), (ArgOwner::Kubelet, 37));
+    let server = (ArgOwner::ApiServer, 37);
     let suites = "TLS_AES_128_GCM_SHA256,TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305";
     for ((owner, minor), name, good, bad) in [
         (kubelet, "tls-min-version", "VersionTLS13", "1.2"),
         (kubelet, "logging-format", "json", "jsn"),
         (kubelet, "tls-cipher-suites", suites, "TLS_AES_128_GCM"),
+        (server, "audit-log-format", "legacy", "text"),
+        (server, "audit-log-mode", "blocking-strict", "async"),
+        (server, "oidc-signing-algs", "RS256,ES384", "RS256,HS256"),
+        (server, "storage-backend", "etcd3", "etcd2"),
+        (etcd, "auto-compaction-mode", "revision", "periodically"),
+        (etcd, "auto-compaction-retention", "8", "1d"),
+        (etcd, "log-level", "warning", "trace"),
+        ((ArgOwner::Etcd, 6), "log-level", "WARN", "warning"),
         (etcd, "tls-min-version", "TLS1.3", "VersionTLS13"),
         (etcd, "cipher-suites", suites, "TLS_AES_128_GCM_SHA256,A"),
         (etcd, "feature-gates", "CompactHashCheck=1", "Nonsense=true"),
@@ -334,5 +343,23 @@ fn texts_and_gates_of_etcd_are_spelt_as_the_program_wants() {
     ] {
         assert_eq!(said(owner, minor, name, good), [""; 0], "{name}={good}");
         assert_eq!(said(owner, minor, name, bad).len(), 1, "{name}={bad}");
+    }
+}
+
+/// Guides still have them, and flags with a similar spelling mean something else.
+#[test]
+fn flags_that_went_long_ago_get_their_successors() {
+    for (owner, name, fix) in [
+        (
+            ArgOwner::ApiServer,
+            "service-account-api-audiences",
+            "write api-audiences instead",
+        ),
+        (ArgOwner::ApiServer, "insecure-port", "; remove it: "),
+        (ArgOwner::Scheduler, "address", "write bind-address"),
+        (ArgOwner::Kubelet, "logtostderr", "since v1.26"),
+    ] {
+        let said = said(owner, 37, name, "0").join("");
+        assert!(said.contains(fix), "{said}");
     }
 }

@@ -7,7 +7,9 @@ use super::rendered;
 /// The warnings about a control plane of three machines with these further fields.
 fn warnings(mut spec: Value) -> Vec<String> {
     let machine = |n: u8| json!({"name": format!("cp-{n}"), "address": format!("198.18.0.1{n}")});
-    spec["version"] = json!("v1.37.1");
+    if spec["version"].is_null() {
+        spec["version"] = json!("v1.37.1");
+    }
     spec["endpoint"] = json!({"host": "api.example.net"});
     spec["replicas"] = json!(3);
     spec["machines"] = json!([machine(1), machine(2), machine(3)]);
@@ -104,4 +106,10 @@ fn a_file_for_an_external_etcd_that_nobody_writes_gets_a_warning() {
         json!({"etcd": {"external": external}, "machineConfig": config}),
         &["spec.etcd.external.caFile: is \"/srv/etcd/ca.crt\""],
     );
+}
+
+#[test]
+fn a_patch_release_that_seedbed_does_not_know_gets_a_warning() {
+    let wanted = "spec.version: v1.35.99 is newer than this release of Seedbed knows";
+    assert_warns(json!({"version": "v1.35.99"}), &[wanted]);
 }

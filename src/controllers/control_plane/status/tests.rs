@@ -29,7 +29,8 @@ fn no_older_copy_forgets_a_machine_that_has_failed() {
 
 #[test]
 fn a_newer_patch_release_is_told_with_what_machines_get() {
-    let told = |version: &str| of_a_newer_patch(version.parse().unwrap());
+    let told =
+        |version: &str| versions::newer_patch_note(version.parse().unwrap()).unwrap_or_default();
     assert_eq!(told("v1.34.12"), "");
     let note = told("v1.34.13");
     let gets = "what kubeadm v1.34.12 writes, with images of v1.34.13;";
