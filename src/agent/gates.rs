@@ -100,9 +100,12 @@ async fn watch<F: Future<Output = PodState>, K: Future<Output = ()>>(
         let seconds = limit.as_secs();
         format!("{pod} has not {what} within {seconds} s")
     };
-    let limit = NOTICE + probe.grace + PATIENCE;
-    let ended = timeout(limit, ends(&check, is_stopped)).await;
-    ended.map_err(|_| late("ended", limit))?;
+    // systemd has stopped the old kubelet. The new one may listen before any probe has missed it.
+    if !matches!(step, RestartStep::Kubelet { .. }) {
+        let limit = NOTICE + probe.grace + PATIENCE;
+        let ended = timeout(limit, ends(&check, is_stopped)).await;
+        ended.map_err(|_| late("ended", limit))?;
+    }
     if is_stopped {
         return Ok(());
     }
@@ -267,6 +270,8 @@ mod tests {
         // Its kubelet has no reason to restart it.
         assert_eq!(waited(&restart, &[]).await, Some(30));
         assert_eq!(waited(&stop, &[]).await, None);
+        let kubelet = RestartStep::Kubelet { ends_pods: false };
+        assert_eq!(waited(&kubelet, &[]).await, Some(5));
         // It takes more than a minute to finish its requests.
         let slow = [
             (1, PodState::Answers),

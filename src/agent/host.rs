@@ -187,10 +187,9 @@ fn restart_kubelet(
     systemctl: impl Fn(&[&str]) -> Result<(), String>,
     end_pods: impl Fn() -> Result<(), String>,
 ) -> Result<(), String> {
-    let ended = match ends_pods {
-        true => systemctl(&["stop", "kubelet"]).and_then(|()| end_pods()),
-        false => Ok(()),
-    };
+    // Waits for the old one to end, so that whatever answers afterwards is the new one.
+    let stopped = systemctl(&["stop", "kubelet"]);
+    let ended = stopped.and_then(|()| if ends_pods { end_pods() } else { Ok(()) });
     let reloaded = systemctl(&["daemon-reload"]);
     // `--no-block`, because `etcd-guard` may delay the start of the kubelet for long.
     let started = systemctl(&["--no-block", "restart", "kubelet"]);
@@ -377,6 +376,7 @@ mod tests {
                 };
                 let done = restart_kubelet(ends_pods, ask, || ask(&["pods"]));
                 let asked = asked.into_inner();
+                assert_eq!(asked[0], "stop kubelet");
                 assert_eq!(asked.last().unwrap(), "--no-block restart kubelet");
                 let is_asked = asked.iter().any(|words| words.starts_with(failing));
                 assert_eq!(done.is_err(), is_asked, "{failing}");
