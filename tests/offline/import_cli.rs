@@ -61,6 +61,19 @@ fn v1beta4() {
     );
 }
 
+/// That is what `kubectl get … > kubeadm.yaml` writes in Windows PowerShell.
+#[test]
+fn utf_16_gives_the_same() {
+    let plain = configuration("v1beta4");
+    let marked = format!("\u{feff}{}", std::fs::read_to_string(&plain).unwrap());
+    let bytes: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, bytes).unwrap();
+    let done = import(file.path(), &[]);
+    assert!(done.status.success(), "{}", text(done.stderr));
+    assert_eq!(done.stdout, import(&plain, &[]).stdout);
+}
+
 #[test]
 fn v1beta3() {
     let (_, notes) = check("v1beta3", &["--name", "prod-west"]);
