@@ -6,6 +6,7 @@
 //! A failure prints its seed and the smallest spec that still fails. Every later run begins with the seeds in
 //! `tests/proptest-regressions`.
 
+mod flag_values;
 mod json_values;
 mod kubelet_values;
 mod specs;
