@@ -6,7 +6,7 @@ use std::fmt;
 use serde_json::Value;
 
 use super::{MachineConfigError, boot};
-use crate::domain::{UserFile, is_below};
+use crate::domain::{UserFile, elements, is_below};
 use crate::machine::{BOOT_REVISION, CONTAINERD_CONFIG, NodeFile, STATIC_PODS};
 use crate::yaml;
 
@@ -122,7 +122,7 @@ fn host_paths(manifest: &[u8]) -> Vec<String> {
     let text = std::str::from_utf8(manifest).unwrap_or_default();
     let pod = serde_saphyr::from_str_with_options::<Value>(text, yaml::bounded());
     let pod = pod.unwrap_or_default();
-    let volumes = pod["spec"]["volumes"].as_array().into_iter().flatten();
+    let volumes = elements(&pod["spec"]["volumes"]);
     let paths = volumes.filter_map(|volume| volume["hostPath"]["path"].as_str());
     paths.map(str::to_owned).collect()
 }

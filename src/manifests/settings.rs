@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::flag_values::{pairs, whole};
 use super::forbidden::parse_go_bool;
 use crate::crd::Arg;
-use crate::domain::{parse_go_duration, untrusted};
+use crate::domain::{elements, parse_go_duration, untrusted};
 use crate::versions::ArgumentOrder;
 
 /// The programs' own defaults that rules depend on. They are the same in all supported releases.
@@ -163,7 +163,7 @@ impl Settings<'_> {
 
     /// The texts in the field's list.
     pub(super) fn list(&self, field: &str) -> Vec<&str> {
-        let entries = self.get(field).as_array().into_iter().flatten();
+        let entries = elements(self.get(field));
         entries.filter_map(Value::as_str).collect()
     }
 

@@ -5,10 +5,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Result, ensure};
-use rcgen::{
-    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose,
-};
+use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, KeyPair};
 use testbed::process::Spawn;
 use testbed::wait::{LIMIT, block_until};
 use testbed::{Component, Process, StateDir, build, progress};
@@ -91,14 +88,9 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Writes a CA and its leaf, and returns the CA's certificate. Both CAs have the same subject, as kubeadm's would.
+    /// Writes a CA and its leaf, and returns the CA's certificate.
     fn create_ca(&self, name: &str) -> Result<String> {
-        let ca_key = KeyPair::generate()?;
-        let mut ca = CertificateParams::new(Vec::new())?;
-        ca.distinguished_name.push(DnType::CommonName, "etcd-ca");
-        ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        ca.key_usages = vec![KeyUsagePurpose::KeyCertSign];
-        let ca_pem = ca.self_signed(&ca_key)?.pem();
+        let (ca_pem, issuer) = crate::authority::create()?;
         std::fs::write(self.state.join(format!("{name}.crt")), &ca_pem)?;
 
         let mut addresses = MEMBERS.map(|member| self.address(member)).to_vec();
@@ -111,7 +103,7 @@ impl Cluster {
             ExtendedKeyUsagePurpose::ServerAuth,
             ExtendedKeyUsagePurpose::ClientAuth,
         ];
-        let (key, issuer) = (KeyPair::generate()?, Issuer::new(ca, ca_key));
+        let key = KeyPair::generate()?;
         let pair = [leaf.signed_by(&key, &issuer)?.pem(), key.serialize_pem()];
         std::fs::write(self.state.join(format!("{name}.pem")), pair.concat())?;
         Ok(ca_pem)

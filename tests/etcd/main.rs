@@ -28,6 +28,7 @@ mod seed_stage;
 #[path = "../support/user_data.rs"]
 mod user_data;
 
+mod authority;
 mod ca_bundle;
 mod etcd_live;
 mod etcd_model;

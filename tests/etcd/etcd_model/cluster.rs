@@ -7,10 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
-use rcgen::{
-    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose,
-};
+use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, KeyPair, KeyUsagePurpose};
 use rustix::process::Signal;
 use seedbed::etcd::{EtcdApi, EtcdClients, EtcdCredentials, MemberEndpoint};
 use testbed::process::Spawn;
@@ -313,13 +310,7 @@ fn certificates(
     files: &std::path::Path,
     addresses: Vec<String>,
 ) -> Result<(String, (String, String))> {
-    let ca_key = KeyPair::generate()?;
-    let mut ca = CertificateParams::new(Vec::new())?;
-    ca.distinguished_name.push(DnType::CommonName, "etcd-ca");
-    ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    ca.key_usages = vec![KeyUsagePurpose::KeyCertSign];
-    let ca_pem = ca.self_signed(&ca_key)?.pem();
-    let issuer = Issuer::new(ca, ca_key);
+    let (ca_pem, issuer) = crate::authority::create()?;
     let leaf = |sans: Vec<String>| -> Result<(String, String)> {
         let key = KeyPair::generate()?;
         let mut params = CertificateParams::new(sans)?;
