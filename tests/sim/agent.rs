@@ -5,11 +5,11 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use jiff::Timestamp;
-use seedbed::agent::{Settings, check_change, read_once};
+use seedbed::agent::{Settings, check_change, read_once, rolled_back, untried};
 use seedbed::domain::KubeVersion;
 use seedbed::machine::{
     AGENT_MANIFEST, BOOTSTRAP_KUBECONFIG, Change, KUBELET_FILES, MachinePod, MachineReport,
-    Overwrites, Overwritten, Refusal, ReportedFile, RestartProgress, seen_folders,
+    Overwrites, Overwritten, Refusal, ReportedFile, RestartProgress, main_image, seen_folders,
 };
 
 use crate::api::{Response, respond};
@@ -21,6 +21,11 @@ pub struct Agent {
     pub is_stopped: bool,
     /// Static pods and the kubelet do not start with new files, and get their old ones back.
     pub goes_back: bool,
+    /// A new agent passes its trial, and then does not listen. The old one is back when it `starts`.
+    pub loses_next: bool,
+    /// The manifest of its trial pod, and one with which no agent has listened.
+    tried: Option<Vec<u8>>,
+    failed: Option<Vec<u8>>,
     pub disk_pressure: bool,
     pub kubelet_expired: bool,
     pub installed_kubelet: Option<KubeVersion>,
@@ -41,6 +46,9 @@ impl Agent {
         let mut agent = Self {
             is_stopped: false,
             goes_back: false,
+            loses_next: false,
+            tried: None,
+            failed: None,
             disk_pressure: false,
             kubelet_expired: false,
             installed_kubelet: None,
@@ -117,6 +125,17 @@ impl Agent {
         )
     }
 
+    /// Why it does not take this new manifest of its own now. A trial pod has run by the next request, unless its image has
+    /// `typo` in its name, which no kubelet can pull.
+    fn try_out(&mut self, manifest: &[u8]) -> Option<String> {
+        if self.failed.as_deref() == Some(manifest) {
+            return Some(rolled_back(manifest));
+        }
+        let has_begun = self.tried.replace(manifest.to_vec()).as_deref() == Some(manifest);
+        let is_pulled = main_image(manifest).is_some_and(|image| !image.contains("typo"));
+        (!has_begun || !is_pulled).then(|| untried(manifest))
+    }
+
     fn write(&mut self, change: &Change, disk: &mut Disk, now: Timestamp) {
         for (path, new) in &change.files {
             if self.edited.remove(path) {
@@ -144,14 +163,28 @@ pub fn serve(world: &mut World, name: &str, request: &http::Request<Bytes>) -> R
             if last.is_some() && last == change.restart.as_ref() {
                 return respond(204, "");
             }
-            if let Err(refusal) = agent.check(&change, &machine.disk, now) {
+            let refusal = agent.check(&change, &machine.disk, now).err();
+            let refusal = refusal.map(|refusal| refusal.to_string());
+            let told = described(&change, name, machine);
+            let own = change
+                .files
+                .get(AGENT_MANIFEST)
+                .map(|file| file.content.to_vec());
+            let own = own.filter(|new| Some(new) != machine.disk.read(AGENT_MANIFEST).as_ref());
+            let machine = world.machines.get_mut(name).unwrap();
+            let agent = machine.agent.as_mut().unwrap();
+            if let Some(refusal) = refusal.or_else(|| agent.try_out(own.as_ref()?)) {
                 world
                     .log
                     .say(format!("the agent on {name} refuses a change: {refusal}"));
-                return respond(409, refusal.to_string());
+                return respond(409, refusal);
             }
-            world.log.say(described(&change, name, machine));
-            make(world, name, &change);
+            if own.is_some() && agent.loses_next {
+                (agent.loses_next, agent.is_stopped, agent.failed) = (false, true, own);
+            } else {
+                make(world, name, &change);
+            }
+            world.log.say(told);
             respond(204, "")
         }
         (method, path) => panic!("agents do not simulate {method} {path}"),

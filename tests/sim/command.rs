@@ -18,6 +18,8 @@
 //! - `machine <m> loses power`, `comes back`, `is cut off`, `is reached again`; its disk `is full`, `is emptied`
 //! - `agent on <m> stops`, `starts`; `file <path> on <m> is edited`; `agents take <time>` sets how long the agents on
 //!   machines of EtcdClusters take to answer
+//! - `agent on <m> does not listen after its update`, until the old one `starts`. No machine can pull an image with `typo` in
+//!   its name
 //! - `static pods on <m> do not start with new files`, `... start with new files`; `kubelet on <m> does not start ...`
 //! - `kubelet <version> is installed on <m>` by a person, and does not run yet
 //! - `API server on <m> ends at its start`, until it gets other files

@@ -134,7 +134,7 @@ pub(super) fn free_pod(settings: &Settings) -> io::Result<()> {
 }
 
 /// Leaves a script for systemd that runs one command. It deletes itself first: the next one may be that of a change.
-fn order(settings: &Settings, command: &str) -> io::Result<PathBuf> {
+pub(super) fn order(settings: &Settings, command: &str) -> io::Result<PathBuf> {
     let script = settings.state.join(SCRIPT);
     let own = shell_word(&script.to_string_lossy());
     let text = format!("rm {own}\n{command}\n");

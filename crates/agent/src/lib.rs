@@ -5,7 +5,7 @@
 //! `journal`. `steps` takes a restart from step to step, and `gates` waits until each has taken effect. `pause` has the
 //! steps for an API server whose etcd member is removed. No pod can restart its own kubelet, so another process of this
 //! program does that on the host (`host`). Only that process runs commands, fetches a kubelet (`program`, `image`), ends
-//! static pods (`static_pods`) and notices a kubelet that does not start (`crash_loop`).
+//! static pods (`static_pods`) and notices a kubelet that does not start (`crash_loop`). `update` replaces the agent itself.
 //!
 //! The agent never reveals the content of a file, never writes a file that `machine` does not list, and connects to nothing but
 //! the static pods of its machine. A new verb gets its route here, a file of its own, and its type in `machine`, which the
@@ -39,6 +39,7 @@ mod restart;
 mod static_pods;
 mod steps;
 mod tls;
+mod update;
 
 use std::io;
 use std::net::SocketAddr;
@@ -66,6 +67,8 @@ use self::changes::ChangeError;
 #[doc(hidden)]
 pub use self::changes::{check_change, read_once};
 use self::report::TooManyFiles;
+#[doc(hidden)]
+pub use self::update::{rolled_back, untried};
 use crate::bounds::Bound;
 use crate::clock::Clock;
 use crate::machine::{AGENT_FOLDER, AGENT_STATE_FOLDER, Change, MIN_FREE_SPACE, MachineReport};
@@ -139,6 +142,10 @@ pub async fn run(settings: &Settings, shutdown: CancellationToken) -> Result<(),
         // The next change tries this again, and reports work meanwhile.
         tracing::warn!(%error, "cannot resume earlier changes");
     }
+    let now = Clock::system().now();
+    if let Err(error) = alone(settings, |settings| update::resume(settings, now)) {
+        tracing::warn!(%error, "cannot resume an update of the agent");
+    }
     let address = settings.listen;
     let listener = TcpListener::bind(address).await;
     let listener = listener.map_err(|source| AgentError::Bind { address, source })?;
@@ -158,7 +165,9 @@ pub async fn serve(
     let tls: listen::Acceptor = Arc::new(move || tls::acceptor(&folder));
     let agent = Agent::new(settings);
     let restarting = tokio::spawn(Arc::clone(&agent).make_changes());
+    let tidying = tokio::spawn(Arc::clone(&agent).tidy_updates());
     let served = listen::serve(listener, routes(agent), Some(tls), shutdown).await;
+    tidying.abort();
     // The next agent resumes from the journal.
     restarting.abort();
     served
@@ -288,7 +297,7 @@ fn scan(settings: &Settings) -> Result<MachineReport, TooManyFiles> {
         pause::with_manifest(restart, &mut files);
     }
     let (is_busy, now) = (journal.restarting().is_some(), Clock::system().now());
-    Ok(MachineReport {
+    let mut report = MachineReport {
         machine: settings.machine.clone(),
         release: env!("CARGO_PKG_VERSION").to_owned(),
         clock: Some(now),
@@ -303,7 +312,9 @@ fn scan(settings: &Settings) -> Result<MachineReport, TooManyFiles> {
         disk_pressure: disk::free_space(&settings.state).is_ok_and(|free| free < MIN_FREE_SPACE),
         installed_kubelet: host::installed_kubelet(settings, is_busy, now),
         files,
-    })
+    };
+    update::with_running_manifest(settings, &mut report.files);
+    Ok(report)
 }
 
 /// Responds once the change is made, which takes milliseconds, or once it is noted if something restarts. A client that misses
@@ -317,8 +328,8 @@ async fn post_change(
         let change = Change::from_json(&body).map_err(ChangeError::Unreadable)?;
         let now = Clock::system().now();
         let made = match &change.restart {
-            None => changes::make(settings, &change, now),
-            Some(name) => restart::begin(settings, &change, name, now),
+            None => update::make(settings, &change, now),
+            Some(name) => restart::begin(settings, &change, name, now).map(|()| None),
         };
         // Not after the response: the client may disconnect before, and nothing else would start the change.
         if made.is_ok() {
@@ -327,11 +338,13 @@ async fn post_change(
         made
     };
     let made = agent.work(make).await;
-    made.map_err(|error| {
+    let waits = made.map_err(|error| {
         tracing::warn!(%error, "refused a change");
         refused(&error)
     })?;
-    Ok(StatusCode::NO_CONTENT)
+    waits.map_or(Ok(StatusCode::NO_CONTENT), |why| {
+        Err((StatusCode::CONFLICT, why))
+    })
 }
 
 #[cfg(test)]

@@ -17,6 +17,9 @@ use crate::machine::{
 use crate::pki::state::client_certificate;
 use crate::pki::{valid_since, valid_until};
 
+/// Manifest of the pod in which `update` tries a new agent. Reports and the journal leave it out.
+pub(super) const TRIAL_MANIFEST: &str = "/etc/kubernetes/manifests/seedbed-agent-trial.yaml";
+
 /// There are more files than any machine config has. A partial list would look as if somebody had deleted the rest.
 #[derive(Debug, thiserror::Error)]
 #[error("{folders} have more than {limit} files; take away what Kubernetes does not need there")]
@@ -25,7 +28,7 @@ pub(super) struct TooManyFiles {
     limit: usize,
 }
 
-/// Every regular file below these folders, by path. Links are not followed.
+/// Every regular file below these folders, by path, except the manifest of a trial pod. Links are not followed.
 pub(super) fn files(folders: &[String]) -> Result<Vec<ReportedFile>, TooManyFiles> {
     let limit = Bound::MachineSpecFiles.limit();
     let mut left: Vec<PathBuf> = folders.iter().map(PathBuf::from).collect();
@@ -38,7 +41,7 @@ pub(super) fn files(folders: &[String]) -> Result<Vec<ReportedFile>, TooManyFile
             let (path, kind) = (folder.join(entry.file_name()), entry.file_type());
             if kind.as_ref().is_ok_and(fs::FileType::is_dir) {
                 left.push(path);
-            } else if kind.is_ok_and(|kind| kind.is_file()) {
+            } else if kind.is_ok_and(|kind| kind.is_file()) && path != Path::new(TRIAL_MANIFEST) {
                 match file(&path) {
                     Ok(file) => found.extend([(file.path.clone(), file)]),
                     Err(error) if error.kind() == io::ErrorKind::NotFound => {}

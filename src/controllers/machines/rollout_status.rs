@@ -6,7 +6,7 @@
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use super::status::refusing;
+use super::status::{lacks_agent, refusing};
 use crate::conditions::{
     AGENTS_CONNECTED, Conditions, RECONCILING, Reason, STALLED, State, UP_TO_DATE, true_reason,
 };
@@ -112,10 +112,12 @@ impl Standing {
     }
 }
 
-/// Whether agents have yet to take reloadable files, and none refuses them.
+/// Whether agents have yet to take reloadable files, and none refuses them. A new agent counts although it is refused,
+/// which it is until its trial pod has run.
 fn is_reloading(accounts: &Accounts, attempts: &Attempts) -> bool {
     let mut answers = accounts.values().flatten();
-    answers.any(|account| !account.lacking.is_empty()) && refusing(accounts, attempts).is_empty()
+    let is_taken = refusing(accounts, attempts).is_empty();
+    answers.any(|account| lacks_agent(account) || (is_taken && !account.lacking.is_empty()))
 }
 
 /// A rollout as the new status has it.

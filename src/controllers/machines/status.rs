@@ -8,7 +8,7 @@ use crate::bounds::Bound;
 use crate::conditions::{AGENTS_CONNECTED, Cause, Conditions, Reason};
 use crate::crd::{AgentStatus, MachineStatus, ServedCertificate};
 use crate::domain::{ControlPlane, NodeName, Profile, rfc3339, untrusted};
-use crate::machine::{Account, Accounts, Deviation, Impact, MachineReport};
+use crate::machine::{AGENT_MANIFEST, Account, Accounts, Deviation, Impact, MachineReport};
 use crate::pki::policy::BACKDATE;
 use crate::rollout::group::GroupMachine;
 use crate::rollout::{Attempts, MachineAnswers, ServedCertificates, TlsServer};
@@ -83,7 +83,7 @@ pub fn of_kubelets(answers: &MachineAnswers, spec: &ControlPlane) -> Vec<(String
 }
 
 /// Sets the condition for whether machines run what is published for them. Those that are `behind` count against it, and so do
-/// edited files, refused files, failed restarts, full disks and wrong clocks.
+/// edited files, refused files, failed restarts, full disks, wrong clocks and agents of distant releases.
 pub fn up_to_date(
     conditions: &mut Conditions,
     behind: impl Iterator<Item = Cause>,
@@ -96,6 +96,7 @@ pub fn up_to_date(
         reverted(agents),
         without_room(agents),
         mistimed(agents),
+        skewed(agents, env!("CARGO_PKG_VERSION")),
     ];
     let lacking: Vec<Cause> = behind.chain(others.concat()).collect();
     conditions.set_up_to_date(&lacking);
@@ -140,10 +141,20 @@ pub fn refusing(agents: &Accounts, attempts: &Attempts) -> Vec<Cause> {
         let account = agents.get(machine)?.as_ref().ok()?;
         let lacks = !account.lacking.is_empty();
         let why = attempt.refused.as_ref().filter(|_| lacks)?;
-        let why = format!("{machine} has not taken new certificates: {why}");
+        let what = match lacks_agent(account) {
+            true => "a new agent",
+            false => "new certificates",
+        };
+        let why = format!("{machine} has not taken {what}: {why}");
         Some(Cause::from(why))
     });
     refusing.collect()
+}
+
+/// Whether a machine is due to get a new agent.
+pub(super) fn lacks_agent(account: &Account) -> bool {
+    let mut lacking = account.lacking.iter();
+    lacking.any(|file| file.path == AGENT_MANIFEST)
 }
 
 /// Whether a machine's clock differs from the operator's by more than certificates are backdated.
@@ -165,6 +176,32 @@ pub fn mistimed(agents: &Accounts) -> Vec<Cause> {
         })
     });
     mistimed.map(Cause::from).collect()
+}
+
+/// Machines whose agent is more than one minor release away from the `operator`. Only neighbouring releases work together.
+fn skewed(agents: &Accounts, operator: &str) -> Vec<Cause> {
+    let minor = |release: &str| -> Option<(u32, u32)> {
+        let mut numbers = release.split('.').map(str::parse);
+        Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
+    };
+    let skewed = agents.iter().filter_map(|(machine, account)| {
+        let agent = &account.as_ref().ok()?.release;
+        let (one, other) = (minor(agent)?, minor(operator)?);
+        let (earlier, later) = (one.min(other), one.max(other));
+        let is_near = match later.0 - earlier.0 {
+            0 => later.1 - earlier.1 <= 1,
+            // Nobody knows which minor was the last of a major release.
+            1 => later.1 == 0,
+            _ => false,
+        };
+        (!is_near).then(|| {
+            format!(
+                "the agent of {machine} is {agent}, more than one minor release from the operator's {operator}: remove \
+                 agent.image, or set it to the operator's image"
+            )
+        })
+    });
+    skewed.map(Cause::from).collect()
 }
 
 /// Machines that went back to their old files after a restart, each with the reason.

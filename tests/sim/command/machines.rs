@@ -27,6 +27,17 @@ pub fn carry_out(world: &mut World, words: &[&str], line: &str) -> Told {
         ["agent", "on", name, what @ ("stops" | "starts")] => {
             agent(world, name)?.is_stopped = what == "stops"
         }
+        [
+            "agent",
+            "on",
+            name,
+            "does",
+            "not",
+            "listen",
+            "after",
+            "its",
+            "update",
+        ] => agent(world, name)?.loses_next = true,
         ["API", "server", "on", name, "ends", "at", "its", "start"] => {
             machine(world, name)?.is_api_server_down = true
         }

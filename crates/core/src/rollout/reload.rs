@@ -10,7 +10,7 @@ use jiff::Timestamp;
 
 use crate::bounds::Bound;
 use crate::domain::{NodeName, untrusted};
-use crate::machine::{Account, Accounts};
+use crate::machine::{AGENT_MANIFEST, Account, Accounts};
 use crate::pki::{Leaf, secret_names};
 
 /// An agent is asked again after this time, and a machine has this long to take the files that it was sent.
@@ -108,8 +108,44 @@ pub fn next_to_reload(machines: &[Reloadable]) -> Option<&Reloadable> {
     due.min_by_key(|own| own.given)
 }
 
+/// Whether a machine waits for another one to show that a new agent works. Until an agent answers with the new manifest, only
+/// the first machine that lacks it may get it, and none while a machine that was sent files is silent. No timeout ends this.
+pub(super) fn awaits_first_agent(
+    machine: &NodeName,
+    accounts: &Accounts,
+    attempts: &Attempts,
+    now: Duration,
+) -> bool {
+    let lacks = |account: &Account| {
+        account
+            .lacking
+            .iter()
+            .any(|file| file.path == AGENT_MANIFEST)
+    };
+    let answer = |name: &NodeName| accounts.get(name)?.as_ref().ok();
+    if !answer(machine).is_some_and(lacks) {
+        return false;
+    }
+    let runs_it = |name: &NodeName| {
+        // For a moment, the old agent may still answer.
+        let is_taking = attempts.get(name).is_some_and(|last| last.is_recent(now));
+        answer(name).is_some_and(|account| {
+            let mut deviations = account.deviations.iter();
+            !is_taking && !lacks(account) && deviations.all(|file| file.path != AGENT_MANIFEST)
+        })
+    };
+    if accounts.keys().any(runs_it) {
+        return false;
+    }
+    let is_lost = |name: &NodeName| accounts.get(name).is_some_and(Result::is_err);
+    let is_taking = |(name, last): (&NodeName, &Attempt)| name != machine && last.is_recent(now);
+    let first = accounts.keys().find(|name| answer(name).is_some_and(lacks));
+    first != Some(machine) || attempts.keys().any(is_lost) || attempts.iter().any(is_taking)
+}
+
 /// The workers of a node pool that get reloadable files next. First one worker gets them, and the others once a worker that has
-/// everything answers. If a worker falls silent after it was sent files, no other gets any for a while.
+/// everything answers. If a worker falls silent after it was sent files, no other gets any for a while, and a new agent
+/// waits for proof.
 pub fn workers_to_reload<'a>(
     accounts: &'a Accounts,
     attempts: &Attempts,
@@ -130,6 +166,7 @@ pub fn workers_to_reload<'a>(
     let is_proven = answers.clone().any(|(_, account)| has_all(account));
     let behind = answers.filter(|(_, account)| !account.lacking.is_empty());
     let mut due: Vec<&NodeName> = behind.map(|(name, _)| name).collect();
+    due.retain(|name| !awaits_first_agent(name, accounts, attempts, now));
     if is_proven {
         due.retain(|name| !is_taking(name));
     } else if due.iter().any(|name| is_taking(name)) {
@@ -266,6 +303,39 @@ mod tests {
         assert_eq!(next([None, lacks, lacks], &[(0, 40)]), [""; 0]);
         assert_eq!(next([None, lacks, lacks], &[(0, 1000)]), ["w-1"]);
         assert_eq!(next([None, lacks, has], &[]), ["w-1"]);
+    }
+
+    #[test]
+    fn a_new_agent_reaches_no_second_worker_before_it_answers_on_the_first() {
+        let now = Duration::from_secs(1_000_000);
+        let old = || {
+            Ok(Account {
+                lacking: vec![LackingFile::old(AGENT_MANIFEST)],
+                ..Account::default()
+            })
+        };
+        // What the first worker answers, and how many seconds ago it was sent files.
+        let next = |first: Result<Account, String>, ago: Option<u64>| {
+            let accounts = [(worker(0), first), (worker(1), old()), (worker(2), old())];
+            let attempt = |ago| {
+                (
+                    worker(0),
+                    Attempt::new(now - Duration::from_secs(ago), None),
+                )
+            };
+            let (accounts, attempts) = (accounts.into(), ago.map(attempt).into_iter().collect());
+            let due = workers_to_reload(&accounts, &attempts, now);
+            due.iter().map(ToString::to_string).collect::<Vec<_>>()
+        };
+        let silent = || Err("nothing listens".to_owned());
+        assert_eq!(next(old(), None), ["w-0"]);
+        for ago in [40, 1000, 1_000_000] {
+            assert_eq!(next(old(), Some(ago)), ["w-0"], "refused or rolled back");
+            assert_eq!(next(silent(), Some(ago)), [""; 0]);
+        }
+        assert_eq!(next(silent(), None), ["w-1"], "it was silent before");
+        assert_eq!(next(Ok(account(false)), Some(5)), [""; 0]);
+        assert_eq!(next(Ok(account(false)), Some(40)), ["w-1", "w-2"]);
     }
 
     /// It keeps its edited file, and reports nothing that it lacks.

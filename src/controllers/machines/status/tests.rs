@@ -203,3 +203,26 @@ fn a_silent_agent_is_told_with_when_it_was_last_seen() {
         assert_eq!(conditions.state(AGENTS_CONNECTED), Some(state));
     }
 }
+
+#[test]
+fn an_agent_more_than_one_minor_release_away_is_named() {
+    for (release, operator, is_named) in [
+        ("0.3.9", "0.3.0", false),
+        ("0.2.0", "0.3.5", false),
+        ("0.4.0-rc.1", "0.3.0", false),
+        ("0.1.9", "0.3.0", true),
+        ("0.10.0", "0.8.0", true),
+        ("0.9.0", "1.0.2", false),
+        ("0.9.0", "1.1.0", true),
+        ("", "0.3.0", false),
+    ] {
+        let account = Account {
+            release: release.to_owned(),
+            ..Account::default()
+        };
+        let agents: Accounts = [("cp-1".parse().unwrap(), Ok(account))].into();
+        let causes = skewed(&agents, operator);
+        assert_eq!(causes.len(), usize::from(is_named), "{release} {operator}");
+        assert!(causes.iter().all(|cause| cause.message.contains(release)));
+    }
+}
