@@ -41,6 +41,8 @@ mod minimal;
 #[cfg(test)]
 extern crate self as seedbed;
 pub mod operator;
+#[doc(hidden)]
+pub mod own_image;
 pub mod runtime;
 #[cfg(test)]
 mod tests;

@@ -7,6 +7,7 @@ use tokio::task::JoinSet;
 use crate::controllers::{self, context::Context};
 use crate::kube_ext::events::Events;
 use crate::kube_ext::{client, kubeconfig};
+use crate::own_image;
 use crate::runtime::clock::Clock;
 use crate::runtime::health::{self, HealthError, Readiness};
 use crate::runtime::lease::{Elector, Leadership, LeaseError, TimingsError};
@@ -44,6 +45,9 @@ pub enum OperatorError {
 /// Runs until a signal arrives, or until leadership is lost, which is an error.
 pub async fn run(settings: Settings) -> Result<(), OperatorError> {
     telemetry::init(settings.log_format, &settings.log_filter)?;
+    if let Some(image) = own_image::from_environment() {
+        own_image::set(image);
+    }
     let timings = settings.lease_timings()?;
     let shutdown = shutdown::on_signal().map_err(OperatorError::Signals)?;
     let (clock, metrics, readiness) = (Clock::system(), Metrics::default(), Readiness::default());

@@ -8,6 +8,7 @@ watchNamespaces: []
 image:
   # No image is published yet. Build one with the Dockerfile, and push it to a registry of yours.
   # Empty: seedbed/seedbed, which is never pulled, so the nodes must have it.
+  # With a repository, this image is also the default of spec.agent.image, so machines must be able to pull it.
   repository: ""
   # Empty: the chart's appVersion.
   tag: ""

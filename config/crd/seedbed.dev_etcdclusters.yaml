@@ -56,7 +56,7 @@ spec:
                     description: Run the agent. Machines get it when they boot from their Secrets again. Default false.
                     type: boolean
                   image:
-                    description: "Image of the agent: the operator's image, preferably by digest. Required with `enabled`."
+                    description: "Image of the agent. Default: the operator's image, so that agents follow its upgrades."
                     maxLength: 512
                     minLength: 1
                     type: string
@@ -64,7 +64,7 @@ spec:
                     - message: image must be the reference of an image such as registry.example.net/seedbed:0.1.0
                       rule: self.matches('^[A-Za-z0-9][A-Za-z0-9._:/@-]*$')
                   port:
-                    description: Port on the machine, to be reached by the operator only. Default 10270.
+                    description: Port on the machine, to be reached by the operator only. Default 10270. Immutable while `enabled`.
                     format: int32
                     maximum: 65535.0
                     minimum: 1.0
@@ -74,9 +74,9 @@ spec:
                       rule: "!(self in [2379, 2380, 2381, 10248, 10249, 10250, 10256, 10257, 10259, 6443])"
                 type: object
                 x-kubernetes-validations:
-                - fieldPath: .image
-                  message: image must be given with enabled; use the operator's image
-                  rule: "!has(self.enabled) || !self.enabled || has(self.image)"
+                - fieldPath: .port
+                  message: port cannot be changed while agents are enabled, because they stay at the old one; restore it, or turn enabled off, turn it on with the new port, and reimage the machines
+                  rule: "!(has(self.enabled) && self.enabled && has(oldSelf.enabled) && oldSelf.enabled) || (has(self.port) ? self.port : 10270) == (has(oldSelf.port) ? oldSelf.port : 10270)"
               certificates:
                 description: Certificates and keys.
                 properties:
@@ -416,7 +416,7 @@ spec:
                       - message: address must be an IP address at which others reach the machine, not an unspecified, loopback, multicast or link-local one; write it as 192.168.10.11
                         rule: isIP(self) && ip.isCanonical(self) && ip(self).isGlobalUnicast()
                     bindPort:
-                      description: Port of the API server on this machine. Default 6443. Control planes only.
+                      description: Port of the API server on this machine. Default 6443. Control planes only. Immutable.
                       format: int32
                       maximum: 65535.0
                       minimum: 1.0
@@ -775,7 +775,7 @@ spec:
             - message: "certificates.directory cannot be changed once the object exists; restore the old value. Only a new, empty cluster can differ: give it another name and other machines"
               rule: "has(self.certificates) && has(self.certificates.directory) ? (has(oldSelf.certificates) && has(oldSelf.certificates.directory) ? self.certificates.directory == oldSelf.certificates.directory : self.certificates.directory == '/etc/kubernetes/pki') : !(has(oldSelf.certificates) && has(oldSelf.certificates.directory)) || oldSelf.certificates.directory == '/etc/kubernetes/pki'"
             - fieldPath: .rollout.strategy
-              message: rollout.strategy InPlace needs an agent on each machine; set agent.enabled and agent.image, too
+              message: rollout.strategy InPlace needs an agent on each machine; set agent.enabled, too
               rule: "!has(self.rollout) || !has(self.rollout.strategy) || self.rollout.strategy != 'InPlace' || (has(self.agent) && has(self.agent.enabled) && self.agent.enabled)"
             - fieldPath: .rollout.strategy
               message: rollout.strategy Reprovision needs 3 members and at most 1 spare, 5 and at most 3, or 7 and at most 5, because running API servers know only the addresses that they started with; change size or machines, or choose another strategy

@@ -57,7 +57,7 @@ spec:
                     description: Run the agent. Machines get it when they boot from their Secrets again. Default false.
                     type: boolean
                   image:
-                    description: "Image of the agent: the operator's image, preferably by digest. Required with `enabled`."
+                    description: "Image of the agent. Default: the operator's image, so that agents follow its upgrades."
                     maxLength: 512
                     minLength: 1
                     type: string
@@ -65,7 +65,7 @@ spec:
                     - message: image must be the reference of an image such as registry.example.net/seedbed:0.1.0
                       rule: self.matches('^[A-Za-z0-9][A-Za-z0-9._:/@-]*$')
                   port:
-                    description: Port on the machine, to be reached by the operator only. Default 10270.
+                    description: Port on the machine, to be reached by the operator only. Default 10270. Immutable while `enabled`.
                     format: int32
                     maximum: 65535.0
                     minimum: 1.0
@@ -75,9 +75,9 @@ spec:
                       rule: "!(self in [2379, 2380, 2381, 10248, 10249, 10250, 10256, 10257, 10259, 6443])"
                 type: object
                 x-kubernetes-validations:
-                - fieldPath: .image
-                  message: image must be given with enabled; use the operator's image
-                  rule: "!has(self.enabled) || !self.enabled || has(self.image)"
+                - fieldPath: .port
+                  message: port cannot be changed while agents are enabled, because they stay at the old one; restore it, or turn enabled off, turn it on with the new port, and reimage the machines
+                  rule: "!(has(self.enabled) && self.enabled && has(oldSelf.enabled) && oldSelf.enabled) || (has(self.port) ? self.port : 10270) == (has(oldSelf.port) ? oldSelf.port : 10270)"
               controlPlaneRef:
                 description: The ControlPlane to join. Immutable.
                 properties:
@@ -677,7 +677,7 @@ spec:
               message: "agent needs machines that Seedbed knows: list them in machines, or remove agent from an open pool"
               rule: "!has(self.agent) || !has(self.agent.enabled) || !self.agent.enabled || has(self.machines)"
             - fieldPath: .rollout.strategy
-              message: rollout.strategy InPlace needs an agent on each machine; set agent.enabled and agent.image, too
+              message: rollout.strategy InPlace needs an agent on each machine; set agent.enabled, too
               rule: "!has(self.rollout) || !has(self.rollout.strategy) || self.rollout.strategy != 'InPlace' || (has(self.agent) && has(self.agent.enabled) && self.agent.enabled)"
           status:
             default:

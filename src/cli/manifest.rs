@@ -17,11 +17,15 @@ use crate::bounds::Bound;
 use crate::controllers::references::contents_of;
 use crate::crd::{ControlPlane, EtcdCluster, NodePool};
 use crate::domain::{list_items, unknown_fields};
+use crate::own_image::{self, HasAgent as _};
 use crate::resolve::fields::{ContentRef, ReferencedData};
 use crate::resolve::{control_plane, etcd_cluster, node_pool};
 use crate::yaml;
 
 const API_VERSION: &str = "seedbed.dev/v1alpha1";
+
+/// Stands for the operator's image where that is unknown. No registry can have this name.
+pub(super) const UNKNOWN_IMAGE: &str = "seedbed.invalid/image-of-the-operator";
 
 /// Why files cannot be used. Never quotes them, because they may contain Secrets.
 #[derive(Debug, thiserror::Error)]
@@ -123,6 +127,7 @@ pub(super) fn read(paths: &[PathBuf]) -> Result<Manifest, ManifestError> {
     }
     manifest.settle_namespace()?;
     manifest.add_contents(&others)?;
+    manifest.default_agent_images();
     Ok(manifest)
 }
 
@@ -135,6 +140,21 @@ impl Manifest {
         names.extend(self.node_pools.iter().map(title));
         names.sort();
         names
+    }
+
+    /// Gives agents without an image the operator's, as far as this command knows it.
+    pub(super) fn default_agent_images(&mut self) {
+        let image = own_image::from_environment();
+        let image = image.as_deref().unwrap_or(UNKNOWN_IMAGE);
+        for object in &mut self.control_planes {
+            object.default_agent_image(image);
+        }
+        for object in &mut self.etcd_clusters {
+            object.default_agent_image(image);
+        }
+        for object in &mut self.node_pools {
+            object.default_agent_image(image);
+        }
     }
 
     /// The namespace that the objects name, if any does.

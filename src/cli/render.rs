@@ -21,6 +21,7 @@ use super::objects::{self, Objects};
 use super::warnings::{KUBELET, unknown_settings, warnings};
 use crate::domain::ControlPlane;
 use crate::machine_config::Contents;
+use crate::own_image;
 use crate::pki::secret_names;
 use crate::runtime::clock::Clock;
 use crate::tokens::Token;
@@ -133,6 +134,15 @@ fn warned(objects: &Objects, rendered: &[Rendered]) -> String {
         for warning in unknown_settings(KUBELET, &pool.cluster.kubelet.config) {
             lines += &format!("warning: NodePool {}: {warning}\n", pool.name);
         }
+    }
+    let agents = objects.control_planes.iter().map(|of| &of.agent);
+    let agents = agents.chain(objects.etcd_clusters.iter().map(|of| &of.agent));
+    let agents = agents.chain(objects.node_pools.iter().map(|of| &of.cluster.agent));
+    let (unknown, variable) = (manifest::UNKNOWN_IMAGE, own_image::VARIABLE);
+    if agents.flatten().any(|agent| agent.image == unknown) {
+        lines += &format!(
+            "warning: {unknown} stands for the image of agents; to boot from these files, set {variable} or spec.agent.image\n"
+        );
     }
     lines
 }

@@ -8,17 +8,17 @@ use super::rules;
 /// The agent that reports and updates the files of machines.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = rules::agent_image())]
+#[x_kube(validation = rules::agent_keeps_port())]
 pub struct Agent {
     /// Run the agent. Machines get it when they boot from their Secrets again. Default false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
-    /// Image of the agent: the operator's image, preferably by digest. Required with `enabled`.
+    /// Image of the agent. Default: the operator's image, so that agents follow its upgrades.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512))]
     #[x_kube(validation = rules::image())]
     pub image: Option<String>,
-    /// Port on the machine, to be reached by the operator only. Default 10270.
+    /// Port on the machine, to be reached by the operator only. Default 10270. Immutable while `enabled`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 65535))]
     #[x_kube(validation = rules::agent_port())]

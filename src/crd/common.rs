@@ -257,7 +257,7 @@ pub struct Machine {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32))]
     pub patches: Option<Vec<Patch>>,
-    /// Port of the API server on this machine. Default 6443. Control planes only.
+    /// Port of the API server on this machine. Default 6443. Control planes only. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 65535))]
     #[x_kube(validation = rules::bind_port())]

@@ -107,6 +107,7 @@ pub struct ControlPlaneSpec {
     #[schemars(length(min = 1, max = 64))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     #[x_kube(validation = rules::unique_addresses())]
+    #[x_kube(validation = rules::machines_keep_bind_port())]
     pub machines: Vec<Machine>,
     /// Address ranges and DNS domain.
     #[serde(default, skip_serializing_if = "Option::is_none")]

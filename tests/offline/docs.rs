@@ -1,6 +1,7 @@
 //! Everything that documents name exists: tests, modules, files, links, commands and fields.
 
 mod cli_reference;
+mod field_changes;
 mod manifests;
 mod named_tests;
 

@@ -231,6 +231,19 @@ fn the_binary_understands_the_arguments_of_the_deployment() -> Result<()> {
 }
 
 #[test]
+fn the_operator_is_told_its_image_unless_nobody_may_pull_that() -> Result<()> {
+    for repository in ["registry.example.net/seedbed", ""] {
+        let objects = render(&["--set", &format!("image.repository={repository}")])?;
+        let container = &only(&objects, "Deployment")["spec"]["template"]["spec"]["containers"][0];
+        let mut variables = container["env"].as_array().into_iter().flatten();
+        let told = variables.find(|variable| variable["name"] == "SEEDBED_IMAGE");
+        let expected = (!repository.is_empty()).then_some(&container["image"]);
+        ensure!(told.map(|variable| &variable["value"]) == expected);
+    }
+    Ok(())
+}
+
+#[test]
 fn the_selectors_select_the_pods() -> Result<()> {
     let objects = render(&[])?;
     let deployment = only(&objects, "Deployment");

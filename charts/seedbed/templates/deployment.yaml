@@ -50,6 +50,11 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            {{- /* Machines would pull the default image, whose name could belong to anybody in a public registry. */}}
+            {{- if .Values.image.repository }}
+            - name: SEEDBED_IMAGE
+              value: {{ include "seedbed.image" . | quote }}
+            {{- end }}
           ports:
             - name: health
               containerPort: {{ .Values.healthPort }}

@@ -50,6 +50,7 @@ pub(in crate::cli) async fn read(
         node_pools: seed.list(&wanted).await?,
         ..Manifest::default()
     };
+    old.default_agent_images();
     keep_what_depends(&mut old, new);
     complete(new, &old);
     seed.contents(&mut old, new).await?;

@@ -46,6 +46,7 @@ use super::write_status::write_status;
 use crate::controllers::fair_limit::Permit;
 use crate::crd::ControlPlane;
 use crate::domain::NodeName;
+use crate::own_image::HasAgent as _;
 use crate::resolve::control_plane::{Inputs, Resolved, resolve};
 
 /// A control plane whose machine configs are published.
@@ -106,7 +107,7 @@ async fn prepare(
     let recorded = with_published(&object, observed);
     let resolved = context
         .load
-        .compute(&*object, || resolve(&recorded, &inputs));
+        .compute(&*object, || resolve(&recorded.with_own_image(), &inputs));
     let mut resolved = match resolved.await {
         Ok(resolved) => resolved,
         Err(problems) => return Ok(Err(Halt::Invalid(problems))),

@@ -10,6 +10,7 @@ use crate::controllers::published_spec::{Previous, PublishedSpec, Snapshot, Upta
 use crate::crd::{ControlPlane, ControlPlaneSpec, ControlPlaneStatus};
 use crate::domain;
 use crate::objects::names;
+use crate::own_image::HasAgent as _;
 use crate::resolve::control_plane::{Inputs, ReferencedData, Resolved, resolve};
 
 /// The write that records the observed spec as published, if it is not on record yet.
@@ -69,7 +70,7 @@ fn resolve_snapshot(
         published: Some(versions),
         ..ControlPlaneStatus::default()
     });
-    let mut resolved = resolve(&object, &Inputs { contents }).ok()?;
+    let mut resolved = resolve(&object.with_own_image(), &Inputs { contents }).ok()?;
     resolved.follow(&object, observed.etcd.as_ref());
     Some((object, resolved.control_plane))
 }

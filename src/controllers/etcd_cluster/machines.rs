@@ -34,6 +34,7 @@ use crate::machine::MachineSpec;
 use crate::objects::adopted::adopted;
 use crate::objects::release::{Released, has_member};
 use crate::objects::{ledger, names};
+use crate::own_image::HasAgent as _;
 use crate::pki::inventory::of_etcd_cluster;
 use crate::pki::secret_names::PkiSecret;
 use crate::pki::state::PkiState;
@@ -187,7 +188,9 @@ async fn publish_spec(
         machines,
         found: None,
     };
-    let resolved = context.load.compute(object, || resolve(object, contents));
+    let resolved = context
+        .load
+        .compute(object, || resolve(&object.with_own_image(), contents));
     let cluster = match resolved.await {
         Ok(cluster) => cluster,
         Err(problems) => return Ok(blocked(Machines::stalled(object, problems, secrets))),

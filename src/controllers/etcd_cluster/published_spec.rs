@@ -9,6 +9,7 @@ use crate::controllers::published_spec::{Previous, PublishedSpec, Snapshot, Upta
 use crate::crd::EtcdCluster;
 use crate::domain;
 use crate::objects::names;
+use crate::own_image::HasAgent as _;
 use crate::resolve::etcd_cluster::resolve;
 use crate::resolve::fields::ReferencedData;
 
@@ -45,6 +46,6 @@ pub fn previous(
         let (mut previous, contents) = snapshot.restore(object);
         previous.spec.machines.clone_from(&object.spec.machines);
         previous.spec.size = object.spec.size;
-        resolve(&previous, &contents).ok()
+        resolve(&previous.with_own_image(), &contents).ok()
     })
 }

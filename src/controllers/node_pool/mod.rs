@@ -48,6 +48,7 @@ use crate::controllers::fair_limit::Permit;
 use crate::controllers::machine_secrets::plan::Blocked;
 use crate::crd::NodePool;
 use crate::domain::{self, Problem};
+use crate::own_image::HasAgent as _;
 use crate::resolve::node_pool::{Inputs, resolve};
 
 /// Requeue time of an object that is gone, or has a new spec that its watch is about to report.
@@ -123,11 +124,13 @@ async fn follow_spec(
 
 fn resolved(observed: &mut Observed) -> Result<domain::NodePool, Vec<Problem>> {
     observed.previous = observed.resolve_previous();
+    let control_plane = observed.control_plane.as_ref();
+    let control_plane = control_plane.map(|found| found.with_own_image());
     let inputs = Inputs {
-        control_plane: observed.control_plane.as_ref(),
+        control_plane: control_plane.as_deref(),
         contents: observed.contents.clone(),
     };
-    resolve(&observed.object, &inputs)
+    resolve(&observed.object.with_own_image(), &inputs)
 }
 
 /// Lets machines join and leave, as far as possible now. `None`: the pool is gone or has changed.

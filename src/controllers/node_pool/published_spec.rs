@@ -11,6 +11,7 @@ use crate::controllers::references::digest;
 use crate::crd::{ControlPlane, PublishedVersions};
 use crate::domain::NodePool;
 use crate::objects::names;
+use crate::own_image::HasAgent as _;
 use crate::resolve::fields::ReferencedData;
 use crate::resolve::node_pool::{Inputs, resolve};
 
@@ -54,11 +55,12 @@ impl Observed {
             let (mut previous, contents) = snapshot.restore(object);
             previous.spec.machines.clone_from(&object.spec.machines);
             previous.spec.version = Some(versions.version);
+            let control_plane = control_plane.with_own_image();
             let inputs = Inputs {
                 control_plane: Some(&control_plane),
                 contents,
             };
-            resolve(&previous, &inputs).ok()
+            resolve(&previous.with_own_image(), &inputs).ok()
         })
     }
 

@@ -14,19 +14,24 @@ pub fn ports_of_others() -> impl Iterator<Item = u16> {
         .filter(|port| *port != AGENT_PORT)
 }
 
-pub fn agent_image() -> Rule {
+/// The operator would call the new port at once, where no agent listens that could take its new manifest.
+pub(crate) fn agent_keeps_port() -> Rule {
+    let is_on = |who: &str| format!("has({who}.enabled) && {who}.enabled");
+    let port = |who: &str| format!("(has({who}.port) ? {who}.port : {AGENT_PORT})");
+    let (on, was_on) = (is_on("self"), is_on("oldSelf"));
     rule(
-        "!has(self.enabled) || !self.enabled || has(self.image)",
-        "image must be given with enabled; use the operator's image",
+        format!("!({on} && {was_on}) || {} == {}", port("self"), port("oldSelf")),
+        "port cannot be changed while agents are enabled, because they stay at the old one; restore it, or turn enabled \
+         off, turn it on with the new port, and reimage the machines",
     )
-    .field_path(".image")
+    .field_path(".port")
 }
 
 pub fn agent_for_in_place() -> Rule {
     rule(
         "!has(self.rollout) || !has(self.rollout.strategy) || self.rollout.strategy != 'InPlace' \
          || (has(self.agent) && has(self.agent.enabled) && self.agent.enabled)",
-        "rollout.strategy InPlace needs an agent on each machine; set agent.enabled and agent.image, too",
+        "rollout.strategy InPlace needs an agent on each machine; set agent.enabled, too",
     )
     .field_path(".rollout.strategy")
 }

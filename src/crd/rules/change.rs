@@ -94,6 +94,17 @@ pub fn one_way_cluster_name() -> Rule {
     )
 }
 
+/// The operator would call the new port at once, and take a healthy API server for a failed one.
+pub(crate) fn machines_keep_bind_port() -> Rule {
+    let port = |who: &str| format!("(has({who}.bindPort) ? {who}.bindPort : 6443)");
+    let (new, old) = (port("m"), port("o"));
+    rule(
+        format!("self.all(m, oldSelf.all(o, {new} == {old} || m.name != o.name))"),
+        "bindPort of a listed machine cannot be changed; restore it, or replace the machine with one of another name that \
+         has the new port. Set endpoint.port first, whose default is bindPort",
+    )
+}
+
 pub fn immutable(field: &str) -> Rule {
     rule(
         "self == oldSelf",

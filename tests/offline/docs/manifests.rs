@@ -44,6 +44,16 @@ fn parse<T: DeserializeOwned + Serialize>(manifest: &Value, place: &str) -> T {
 }
 
 fn check(kind: &str, manifest: &Value, place: &str) {
+    // The operator fills in its own image before it resolves an object.
+    let manifest = &mut manifest.clone();
+    if let Some(agent) = manifest
+        .pointer_mut("/spec/agent")
+        .and_then(Value::as_object_mut)
+    {
+        agent
+            .entry("image")
+            .or_insert(json!("registry.example.net/seedbed:own"));
+    }
     let problems = match kind {
         "ControlPlane" => {
             let object: ControlPlane = parse(manifest, place);

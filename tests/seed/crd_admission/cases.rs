@@ -47,6 +47,7 @@ pub fn base(kind: &str, name: &str) -> Value {
             }),
             json!({
                 "clusterName": "prod",
+                "agent": {"enabled": true},
                 "network": {
                     "podCIDRs": ["10.244.0.0/16"],
                     "serviceCIDRs": ["10.97.0.0/16"],
@@ -150,7 +151,7 @@ pub const CASES: &[Case] = &[
     case("cp", "create", "no taints", r#"{"spec.taints": []}"#, ""),
     case("cp", "create", "external etcd", r#"{"spec.etcd": {"external": {"endpoints": ["https://10.0.0.5:2379"], "secretName": "etcd-client"}}}"#, ""),
     case("cp", "create", "an agent", r#"{"spec.agent": {"enabled": true, "image": "registry.example.net/seedbed:0.1.0"}}"#, ""),
-    case("cp", "create", "an agent without image", r#"{"spec.agent": {"enabled": true}}"#, "spec.agent.image & operator's image"),
+    case("cp", "create", "an agent without image", r#"{"spec.agent": {"enabled": true}}"#, ""),
     case("cp", "create", "an agent on the kubelet's port", r#"{"spec.agent": {"port": 10250}}"#, "spec.agent.port & free port"),
     case("cp", "create", "changes in place", r#"{"spec.rollout": {"strategy": "InPlace"}, "spec.agent": {"enabled": true, "image": "registry.example.net/seedbed:0.1.0"}}"#, ""),
     case("cp", "create", "changes in place without agents", r#"{"spec.rollout": {"strategy": "InPlace"}}"#, "spec.rollout.strategy & set agent.enabled"),
@@ -268,6 +269,11 @@ pub const CASES: &[Case] = &[
     case("cp", "create", "an owner without group", r#"{"spec.machineConfig": {"files": [{"path": "/a", "content": "", "owner": "root"}]}}"#, "owner & user:group"),
     case("cp", "create", "a tiny size budget", r#"{"spec.machineConfig": {"sizeBudgetBytes": 100}}"#, "spec.machineConfig.sizeBudgetBytes & 4096"),
     // Immutable fields: changed, added, removed.
+    case("cp", "full", "agent's port changed", r#"{"spec.agent.port": 10271}"#, "spec.agent.port & cannot be changed & reimage"),
+    case("cp", "full", "agent's default port written out", r#"{"spec.agent.port": 10270}"#, ""),
+    case("cp", "bare", "agents enabled at another port", r#"{"spec.agent": {"enabled": true, "port": 10271}}"#, ""),
+    case("cp", "bare", "bindPort changed", r#"{"spec.machines.0.bindPort": 7443}"#, "bindPort of a listed machine cannot be changed & another name"),
+    case("cp", "bare", "default bindPort written out", r#"{"spec.machines.0.bindPort": 6443}"#, ""),
     case("cp", "full", "cluster name changed", r#"{"spec.clusterName": "other"}"#, "spec.clusterName cannot be changed & new, empty cluster"),
     case("cp", "full", "cluster name removed", r#"{"spec.clusterName": null}"#, "spec.clusterName cannot be changed"),
     case("cp", "bare", "cluster name added", r#"{"spec.clusterName": "other"}"#, "spec.clusterName cannot be changed"),

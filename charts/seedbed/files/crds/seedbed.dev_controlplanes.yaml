@@ -62,7 +62,7 @@ spec:
                     description: Run the agent. Machines get it when they boot from their Secrets again. Default false.
                     type: boolean
                   image:
-                    description: "Image of the agent: the operator's image, preferably by digest. Required with `enabled`."
+                    description: "Image of the agent. Default: the operator's image, so that agents follow its upgrades."
                     maxLength: 512
                     minLength: 1
                     type: string
@@ -70,7 +70,7 @@ spec:
                     - message: image must be the reference of an image such as registry.example.net/seedbed:0.1.0
                       rule: self.matches('^[A-Za-z0-9][A-Za-z0-9._:/@-]*$')
                   port:
-                    description: Port on the machine, to be reached by the operator only. Default 10270.
+                    description: Port on the machine, to be reached by the operator only. Default 10270. Immutable while `enabled`.
                     format: int32
                     maximum: 65535.0
                     minimum: 1.0
@@ -80,9 +80,9 @@ spec:
                       rule: "!(self in [2379, 2380, 2381, 10248, 10249, 10250, 10256, 10257, 10259, 6443])"
                 type: object
                 x-kubernetes-validations:
-                - fieldPath: .image
-                  message: image must be given with enabled; use the operator's image
-                  rule: "!has(self.enabled) || !self.enabled || has(self.image)"
+                - fieldPath: .port
+                  message: port cannot be changed while agents are enabled, because they stay at the old one; restore it, or turn enabled off, turn it on with the new port, and reimage the machines
+                  rule: "!(has(self.enabled) && self.enabled && has(oldSelf.enabled) && oldSelf.enabled) || (has(self.port) ? self.port : 10270) == (has(oldSelf.port) ? oldSelf.port : 10270)"
               apiServer:
                 description: kube-apiserver.
                 properties:
@@ -1010,7 +1010,7 @@ spec:
                       - message: address must be an IP address at which others reach the machine, not an unspecified, loopback, multicast or link-local one; write it as 192.168.10.11
                         rule: isIP(self) && ip.isCanonical(self) && ip(self).isGlobalUnicast()
                     bindPort:
-                      description: Port of the API server on this machine. Default 6443. Control planes only.
+                      description: Port of the API server on this machine. Default 6443. Control planes only. Immutable.
                       format: int32
                       maximum: 65535.0
                       minimum: 1.0
@@ -1179,6 +1179,8 @@ spec:
                 x-kubernetes-validations:
                 - message: address must differ between machines; give each machine its own
                   rule: self.all(m, self.exists_one(n, n.address == m.address))
+                - message: bindPort of a listed machine cannot be changed; restore it, or replace the machine with one of another name that has the new port. Set endpoint.port first, whose default is bindPort
+                  rule: "self.all(m, oldSelf.all(o, (has(m.bindPort) ? m.bindPort : 6443) == (has(o.bindPort) ? o.bindPort : 6443) || m.name != o.name))"
               network:
                 description: Address ranges and DNS domain.
                 properties:
@@ -1580,7 +1582,7 @@ spec:
             - message: "etcd-prefix in apiServer.extraArgs cannot be changed once the object exists, because API servers would find an empty cluster; restore the old value. Only a new, empty cluster can differ: give it another name and other machines"
               rule: (has(self.etcd) && has(self.etcd.clusterRef)) || !((has(self.apiServer) && has(self.apiServer.extraArgs) && self.apiServer.extraArgs.exists(a, a.name in ['etcd-prefix', 'etcd_prefix'] && a.value != '/registry')) || (has(oldSelf.apiServer) && has(oldSelf.apiServer.extraArgs) && oldSelf.apiServer.extraArgs.exists(a, a.name in ['etcd-prefix', 'etcd_prefix'] && a.value != '/registry'))) || (has(self.apiServer) && has(self.apiServer.extraArgs) && has(oldSelf.apiServer) && has(oldSelf.apiServer.extraArgs) && self.apiServer.extraArgs.map(a, a.name in ['etcd-prefix', 'etcd_prefix'], a.value) == oldSelf.apiServer.extraArgs.map(a, a.name in ['etcd-prefix', 'etcd_prefix'], a.value))
             - fieldPath: .rollout.strategy
-              message: rollout.strategy InPlace needs an agent on each machine; set agent.enabled and agent.image, too
+              message: rollout.strategy InPlace needs an agent on each machine; set agent.enabled, too
               rule: "!has(self.rollout) || !has(self.rollout.strategy) || self.rollout.strategy != 'InPlace' || (has(self.agent) && has(self.agent.enabled) && self.agent.enabled)"
           status:
             default:

@@ -23,7 +23,7 @@ pub fn agent(
         return None;
     }
     if given.image.is_none() {
-        let message = "is missing; give the operator's image, best with its digest";
+        let message = "is missing, and the operator does not know its own; set it, or image.repository in the chart";
         checker.invalid("spec.agent.image", message);
     }
     if given.port.is_none() {

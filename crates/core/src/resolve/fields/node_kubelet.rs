@@ -45,7 +45,7 @@ fn source_of(
         }
     };
     if !has_agent {
-        let message = "needs an agent on each machine; set agent.enabled and agent.image, too";
+        let message = "needs an agent on each machine; set agent.enabled, too";
         checker.invalid(PATH, message);
     }
     Some(source)

@@ -24,8 +24,7 @@ pub fn rollout(checker: &mut Checker, given: Option<&crd::Rollout>, has_agent: b
         checker.note_default("spec.rollout.driftPolicy", &"Report");
     }
     if strategy == RolloutStrategy::InPlace && !has_agent {
-        let message =
-            "InPlace needs an agent on each machine; set agent.enabled and agent.image, too";
+        let message = "InPlace needs an agent on each machine; set agent.enabled, too";
         checker.invalid(path, message);
     }
     Rollout {

@@ -25,7 +25,7 @@ pub fn agent(
     if let Some(control_plane) = control_plane.filter(|found| !found.spec.has_agent()) {
         let name = control_plane.metadata.name.as_deref().unwrap_or_default();
         let message = format!(
-            "needs the CA for the agents of ControlPlane {}, which has none; set agent.enabled and agent.image there, too",
+            "needs the CA for the agents of ControlPlane {}, which has none; set agent.enabled there, too",
             show(name)
         );
         checker.missing("spec.agent.enabled", message);

@@ -153,7 +153,7 @@ fn what_is_wrong_is_said_with_the_field_and_the_fix() {
         ),
         (
             json!({"machines": one, "rollout": {"strategy": "InPlace"}}),
-            "spec.rollout.strategy: InPlace needs an agent on each machine; set agent.enabled and agent.image, too",
+            "spec.rollout.strategy: InPlace needs an agent on each machine; set agent.enabled, too",
         ),
         (
             json!({"machines": [{"name": "sa"}]}),
