@@ -356,6 +356,21 @@ spec:
                           x-kubernetes-validations:
                           - message: permissions must be octal digits in quotes such as "0644"
                             rule: self.matches('^[0-7]{3,4}$')
+                        restart:
+                          description: "InPlace: what restarts when the file changes: kube-apiserver, kube-controller-manager, kube-scheduler, etcd, kubelet or\ncontainerd. `[]`: nothing. Default: the static pods that mount it, and containerd or the kubelet for their own settings."
+                          items:
+                            description: A program that reads a file when it starts.
+                            enum:
+                            - kube-apiserver
+                            - kube-controller-manager
+                            - kube-scheduler
+                            - etcd
+                            - kubelet
+                            - containerd
+                            type: string
+                          maxItems: 6
+                          type: array
+                          x-kubernetes-list-type: atomic
                       required:
                       - path
                       type: object
@@ -685,6 +700,18 @@ spec:
                     - Overwrite
                     - null
                     type: string
+                  reboot:
+                    description: "InPlace: reboot machines, one after another, after a drain. Default: never."
+                    properties:
+                      after:
+                        description: Reboot machines that booted before this time, RFC 3339, once it has come. `seedbed reboot` sets it to now.
+                        format: date-time
+                        maxLength: 40
+                        type: string
+                      whenRequired:
+                        description: Reboot machines that have the file `/run/reboot-required`, as Debian and Ubuntu do after some updates. Default false.
+                        type: boolean
+                    type: object
                   strategy:
                     description: "OnBoot: a machine changes when it boots from its Secret again. InPlace: static pods and kubelets restart with new\nfiles, on one machine after another, for which it needs an agent. Reprovision: Seedbed releases one outdated machine\nafter another, to be reimaged. Default OnBoot."
                     enum:
@@ -956,6 +983,9 @@ spec:
                           description: Name of the machine.
                           maxLength: 63
                           type: string
+                        rejoins:
+                          description: "Seedbed removed its last member because that was silent or corrupt. So nobody is about to reinstall the machine, and its\nagent may start the next member beside the old data."
+                          type: boolean
                       required:
                       - attempts
                       - machine
@@ -1454,7 +1484,7 @@ spec:
                                 maxLength: 1024
                                 minLength: 1
                                 type: string
-                              maxItems: 16
+                              maxItems: 32
                               type: array
                               x-kubernetes-list-type: atomic
                           required:

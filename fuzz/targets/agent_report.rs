@@ -1,9 +1,14 @@
 //! Reports of agents. Whoever controls a machine controls its report.
 
+use seedbed::machine::host::{HostChange, HostReport};
 use seedbed::machine::{Impact, MachineReport, WantedFile};
 
 pub fn run(data: &[u8]) {
     let is_plain = |text: &str| text.chars().count() < 1_024 && !text.chars().any(char::is_control);
+    let _ = HostReport::from_json(&String::from_utf8_lossy(data));
+    if let Err(error) = HostChange::from_json(data) {
+        assert!(is_plain(&error), "{error}");
+    }
     let report = match MachineReport::from_json(&String::from_utf8_lossy(data)) {
         Ok(report) => report,
         Err(error) => return assert!(is_plain(&error), "{error}"),

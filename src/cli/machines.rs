@@ -56,15 +56,16 @@ impl Agents {
             return false;
         };
         let wanted = Wanted::new(new, folder, &mut BTreeSet::new());
-        let Ok(mut account) = wanted.compare(&name, &old.report(&name, folder)) else {
+        let mut report = old.report(&name, folder);
+        report.files.extend(old.notes(folder));
+        let Ok(mut account) = wanted.compare(&name, &report) else {
             return false;
         };
         // Agents write these before anything restarts.
         account.lacking.clear();
-        let has_booted_so = account.has_booted_so(Some(&old.boot_revision(folder)));
         match self.restart {
-            true => account.obstacle(Some(has_booted_so), "").is_none(),
-            false => has_booted_so && account.needs_no_restart(),
+            true => account.obstacle(Some(true), "").is_none() && !account.lacks_commands(),
+            false => account.needs_no_restart(),
         }
     }
 }

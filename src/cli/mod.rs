@@ -24,6 +24,7 @@ mod machines;
 pub(crate) mod manifest;
 mod objects;
 mod plan;
+mod reboot;
 mod render;
 mod renew;
 mod seed;
@@ -46,6 +47,7 @@ enum Command {
     Diff(diff::Diff),
     Certs(certs::Certs),
     Renew(renew::Renew),
+    Reboot(reboot::Reboot),
     Import(import::Import),
     Render(render::Render),
     JoinCommand(join_command::JoinCommand),
@@ -77,6 +79,7 @@ pub fn run() -> ExitCode {
         | Command::JoinCommand(_)
         | Command::Render(_)
         | Command::Certs(_)
+        | Command::Reboot(_)
         | Command::Renew(_) => ExitCode::FAILURE,
     };
     let done: Result<ExitCode, Box<dyn Error>> = match command {
@@ -101,6 +104,7 @@ pub fn run() -> ExitCode {
         Command::Explain(args) => explain(args),
         Command::Plan(args) => plan(args),
         Command::Certs(args) => certs(args).map(|()| ExitCode::SUCCESS),
+        Command::Reboot(args) => reboot(args).map(|()| ExitCode::SUCCESS),
         Command::Renew(args) => renew(args).map(|()| ExitCode::SUCCESS),
     };
     match done {
@@ -163,6 +167,11 @@ fn certs(args: certs::Certs) -> Result<(), Box<dyn Error>> {
 fn renew(args: renew::Renew) -> Result<(), Box<dyn Error>> {
     choose_crypto();
     crate::runtime::executor()?.block_on(renew::renew(args, &mut io::stdout()))
+}
+
+fn reboot(args: reboot::Reboot) -> Result<(), Box<dyn Error>> {
+    choose_crypto();
+    crate::runtime::executor()?.block_on(reboot::reboot(args, &mut io::stdout()))
 }
 
 fn operator(settings: Settings) -> Result<(), Box<dyn Error>> {

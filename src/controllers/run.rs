@@ -94,7 +94,7 @@ impl Reconciled for EtcdCluster {
         permit: &mut Permit,
         context: &ObjectContext<'_, Self::Memory>,
     ) -> Result<Duration, Error> {
-        etcd_cluster::reconcile(object, permit, context).await
+        Box::pin(etcd_cluster::reconcile(object, permit, context)).await
     }
 }
 

@@ -221,6 +221,11 @@ pub struct Network {
 }
 
 impl ControlPlaneSpec {
+    /// `rollout.reboot`.
+    pub fn reboot(&self) -> Option<&super::RolloutReboot> {
+        self.rollout.as_ref()?.reboot.as_ref()
+    }
+
     /// Whether etcd runs on the control plane's own machines.
     pub fn has_stacked_etcd(&self) -> bool {
         let etcd = self.etcd.as_ref();

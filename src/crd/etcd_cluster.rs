@@ -156,6 +156,11 @@ pub struct EtcdClusterSpec {
 }
 
 impl EtcdClusterSpec {
+    /// `rollout.reboot`.
+    pub fn reboot(&self) -> Option<&super::RolloutReboot> {
+        self.rollout.as_ref()?.reboot.as_ref()
+    }
+
     /// Whether an agent runs on its machines.
     pub fn has_agent(&self) -> bool {
         self.agent.as_ref().and_then(|agent| agent.enabled) == Some(true)

@@ -260,6 +260,10 @@ pub struct Join {
     pub machine: String,
     /// Number of members that did not start on it.
     pub attempts: i32,
+    /// Seedbed removed its last member because that was silent or corrupt. So nobody is about to reinstall the machine, and its
+    /// agent may start the next member beside the old data.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rejoins: Option<bool>,
 }
 
 /// The announcement that a machine was reinstalled. It applies to the member that the machine had at that

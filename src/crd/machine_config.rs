@@ -75,6 +75,32 @@ pub struct MachineFileSpec {
     /// Content from a Secret or ConfigMap in the same namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub content_from: Option<ContentSource>,
+    /// InPlace: what restarts when the file changes: kube-apiserver, kube-controller-manager, kube-scheduler, etcd, kubelet or
+    /// containerd. `[]`: nothing. Default: the static pods that mount it, and containerd or the kubelet for their own settings.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 6))]
+    pub restart: Option<Vec<FileReader>>,
+}
+
+/// A program that reads a file when it starts.
+#[derive(
+    Clone, Copy, Debug, Deserialize, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema,
+)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(transform = super::schema::values)]
+pub enum FileReader {
+    /// The API server.
+    KubeApiserver,
+    /// The controller manager.
+    KubeControllerManager,
+    /// The scheduler.
+    KubeScheduler,
+    /// The etcd member.
+    Etcd,
+    /// The kubelet.
+    Kubelet,
+    /// containerd. Containers keep running.
+    Containerd,
 }
 
 /// Source of a file's content. Set exactly one field.

@@ -38,6 +38,22 @@ pub struct Rollout {
     /// back like any other change, each at most once a day. Default Report.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drift_policy: Option<DriftPolicy>,
+    /// InPlace: reboot machines, one after another, after a drain. Default: never.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reboot: Option<RolloutReboot>,
+}
+
+/// Which machines reboot.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RolloutReboot {
+    /// Reboot machines that booted before this time, RFC 3339, once it has come. `seedbed reboot` sets it to now.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "super::schema::time")]
+    pub after: Option<String>,
+    /// Reboot machines that have the file `/run/reboot-required`, as Debian and Ubuntu do after some updates. Default false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub when_required: Option<bool>,
 }
 
 impl Rollout {
@@ -187,7 +203,7 @@ pub enum RolloutStep {
     Restart,
     /// Its Node is cordoned, and drained where its pods have to leave before its kubelet restarts.
     Drain,
-    /// Its kubelet restarts, as soon as etcd can do without it. The static pods of all machines are new then.
+    /// Its kubelet restarts, or it reboots, as soon as etcd can do without it.
     Kubelet,
     /// Its release is being requested.
     Release,
@@ -209,7 +225,7 @@ pub enum RolloutClass {
     StaticPods,
     /// The etcd member restarts, and the API server over it.
     Etcd,
-    /// All pods restart, because the kubelet gets another minor release.
+    /// All pods restart, because the kubelet gets another minor release or the machine reboots.
     AllPods,
     /// The machine is reimaged.
     Machine,
@@ -279,7 +295,7 @@ pub struct PlannedMachine {
     pub revision: String,
     /// What its agent does, in this order. Only with strategy InPlace.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 16), inner(length(min = 1, max = 1024)))]
+    #[schemars(length(max = 32), inner(length(min = 1, max = 1024)))]
     pub steps: Vec<String>,
     /// Hashes of the local edits on the machine that the plan overwrites.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -40,6 +40,9 @@ pub struct WorkerRollout {
     /// like any other change, each at most once a day. Default Report.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drift_policy: Option<DriftPolicy>,
+    /// InPlace: reboot workers, as many at a time as `maxUnavailable` allows, after a drain. Default: never.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reboot: Option<super::RolloutReboot>,
 }
 
 /// How far changes of workers are that run.

@@ -157,7 +157,9 @@ fn check_edits(hand: &Hand<'_>, machine: &Machine, before: &MachineReport) -> Re
     fs::rename(manifest(".edited"), manifest("kube-scheduler.yaml"))?;
     fs::write(manifest("kube-apiserver.yaml.bak"), "# an old one\n")?;
     let after = hand.report(machine)?;
+    // The operator may have sent the agent its notes in between.
     let new = after.files.iter();
+    let new = new.filter(|file| !file.path.starts_with("/etc/seedbed/notes/"));
     let new = new.filter(|file| !before.files.contains(file));
     let new: Vec<&str> = new.map(|file| file.path.as_str()).collect();
     let expected = ["kube-apiserver.yaml.bak", "kube-scheduler.yaml"];

@@ -58,7 +58,11 @@ fn reverted(stage: &MachineStage) -> Result<()> {
     break_kubelets(&cluster)?;
     let (touched, why) = wait_failed(&cluster, LIMIT)?;
     // Nobody waits two minutes for an answer.
-    let named = ["kubelet has ended", "/var/lib/kubelet/config.yaml"];
+    let named = [
+        "kubelet has ended",
+        "last with: ",
+        "/var/lib/kubelet/config.yaml",
+    ];
     ensure!(named.iter().all(|name| why.contains(name)), "{why}");
     tell(&cluster.name, &format!("{touched}: {why}"));
     check_restarted(&machines, &started, &touched)?;

@@ -43,6 +43,7 @@ mod external_etcd;
 mod faults;
 mod field_cases;
 mod hardened;
+mod hosts;
 mod in_place;
 mod ip_families;
 mod keyless;

@@ -13,6 +13,7 @@ use testbed::clients::{Changes, Load, SOME};
 use testbed::machine::Machine;
 use testbed::mirror::Mirror;
 use testbed::rootfs::{self, Software};
+use testbed::stage::NAMESPACE;
 use testbed::wait::{Hopeless, block_until};
 
 use crate::cluster::{Cluster, soon};
@@ -30,7 +31,7 @@ const LIMIT: Duration = Duration::from_secs(40 * 60);
 const ETCD: &str = "3.6.11-0";
 /// The upgrade from the oldest supported release to [`NEW`]: what machines get, and which releases their API servers run
 /// meanwhile.
-const ALL_STEPS: [[&str; 2]; 11] = [
+const ALL_STEPS: [[&str; 2]; 10] = [
     ["v1.34.12 with etcd 3.6.5-0", "v1.34.12"],
     ["v1.35.12 with etcd 3.6.11-0", "v1.34.12"],
     ["v1.35.12 with etcd 3.6.11-0", "v1.34.12 v1.35.12"],
@@ -38,7 +39,6 @@ const ALL_STEPS: [[&str; 2]; 11] = [
     ["v1.36.8 with etcd 3.6.11-0", "v1.35.12"],
     ["v1.36.8 with etcd 3.6.11-0", "v1.35.12 v1.36.8"],
     ["v1.36.8 with etcd 3.6.11-0", "v1.36.8"],
-    ["v1.36.8 with etcd 3.7.0-0", "v1.36.8"],
     ["v1.37.1 with etcd 3.7.0-0", "v1.36.8"],
     ["v1.37.1 with etcd 3.7.0-0", "v1.36.8 v1.37.1"],
     ["v1.37.1 with etcd 3.7.0-0", "v1.37.1"],
@@ -73,32 +73,52 @@ fn a_minor_release_reaches_machines_that_are_imaged_anew() {
 }
 
 fn in_place(stage: &MachineStage) -> Result<()> {
+    let mirror = start_mirror(stage)?;
     let (cluster, machines) = older(stage, "minor", OLD, |spec| {
         spec["agent"] = agent::enabled();
         spec["rollout"] = json!({"strategy": "InPlace"});
+        spec["kubelet"]["source"] = json!({"url": {"template": mirror.template()}});
     })?;
     for machine in &machines {
         bring_image(&stage.state, machine)?;
+        mirror.trust(machine)?;
     }
     bring_release(stage, &machines, &Software::built()?)?;
     stage.wait_for_condition(&cluster.name, "AgentsConnected", MACHINES_LIMIT)?;
     wait_idle(&cluster, LIMIT)?;
-
     let members = cluster.member_ids()?;
+
     let load = cluster.load(&SOME)?;
+    tell(&cluster.name, "the upgrade begins");
     upgrade(&cluster)?;
-    wait_idle(&cluster, LIMIT)?;
-    let seen = load.end()?;
-    tell(&cluster.name, &format!("all machines run {NEW}: {seen:?}"));
-    // etcd first, and then Kubernetes.
-    seen.check_nothing_failed(Changes::rollouts(2))?;
+    wait_kubelets(&cluster, load, 1)?;
     for machine in &machines {
         let answer = cluster.kubectl_at(machine, &["get", "--raw=/version"])?;
         let wanted = format!("\"gitVersion\": \"{NEW}\"");
         ensure!(answer.contains(&wanted), "{}: {answer}", machine.name());
     }
-    check_kubelets(&cluster, &format!("v{OLD}"))?;
-    bring_kubelets(&cluster, &machines)?;
+    // Each visit of a machine is an event.
+    let events = [
+        "-n",
+        NAMESPACE,
+        "get",
+        "events",
+        "--field-selector=reason=FilesReplaced",
+    ];
+    let events = stage.kubectl(&[&events[..], &["-o=custom-columns=:message"]].concat())?;
+    let visits: Vec<&str> = events
+        .lines()
+        .filter(|line| line.contains("restarts"))
+        .collect();
+    let has_all = |visit: &&str| {
+        ["etcd.yaml", "kube-apiserver.yaml", NEW]
+            .iter()
+            .all(|part| visit.contains(part))
+    };
+    ensure!(
+        visits.iter().copied().filter(has_all).count() == 3,
+        "{visits:#?}"
+    );
     let now = cluster.member_ids()?;
     ensure!(now == members, "before: {members:?}, now: {now:?}");
     check_addons(&cluster)
@@ -127,18 +147,16 @@ fn through_all_releases(stage: &MachineStage) -> Result<()> {
     wait_idle(&cluster, LIMIT)?;
     operator.process().stop()?;
     // Not earlier, because the operator is killed for some minutes only.
-    kills::with_an_operator(stage, &cluster.name, |_| {
-        upgrade_from(first, &cluster, &machines)
-    })
+    kills::with_an_operator(stage, &cluster.name, |_| upgrade_from(&cluster, &machines))
 }
 
 /// Only `spec.version` changes. The kubelets have a source from the beginning, and are still upgraded only once.
-fn upgrade_from(first: &str, cluster: &Cluster<'_>, machines: &[Arc<Machine>]) -> Result<()> {
+fn upgrade_from(cluster: &Cluster<'_>, machines: &[Arc<Machine>]) -> Result<()> {
     let members = cluster.member_ids()?;
     let mut steps = vec![soon(|| versions(cluster, machines))?];
     let load = cluster.load(&SOME)?;
     upgrade(cluster)?;
-    // Five changes of three machines.
+    // Three changes of three machines.
     block_until("all API servers to run the last release", 3 * LIMIT, || {
         let now = versions(cluster, machines)?;
         let is_last = now[1] == NEW;
@@ -150,17 +168,9 @@ fn upgrade_from(first: &str, cluster: &Cluster<'_>, machines: &[Arc<Machine>]) -
         ensure!(is_last, "{said}");
         Ok(())
     })?;
-    // The first kubelet restarts some seconds later.
-    check_kubelets(cluster, &format!("v{first}"))?;
-    let seen = load.end()?;
-    tell(
-        &cluster.name,
-        &format!("all API servers run {NEW}: {seen:?}"),
-    );
-    // Three releases of Kubernetes, and one of etcd.
-    seen.check_nothing_failed(Changes::rollouts(4))?;
     ensure!(steps == ALL_STEPS, "{steps:#?}");
-    wait_kubelets(cluster, cluster.load(&SOME)?)?;
+    // Three releases of Kubernetes.
+    wait_kubelets(cluster, load, 3)?;
     let now = cluster.member_ids()?;
     ensure!(now == members, "before: {members:?}, now: {now:?}");
     check_addons(cluster)
@@ -208,27 +218,12 @@ fn start_mirror(stage: &MachineStage) -> Result<Mirror> {
     Mirror::start(stage, &build::program(Component::Kubelet, "kubelet")?)
 }
 
-/// Upgrades the kubelets, which keep their release until the spec has a source for new ones.
-fn bring_kubelets(cluster: &Cluster<'_>, machines: &[Arc<Machine>]) -> Result<()> {
-    let mirror = start_mirror(cluster.stage)?;
-    for machine in machines {
-        mirror.trust(machine)?;
-    }
-    let load = cluster.load(&SOME)?;
-    let source = json!({"url": {"template": mirror.template()}});
-    edit(
-        cluster,
-        &json!({"op": "add", "path": "/spec/kubelet/source", "value": source}),
-    )?;
-    wait_kubelets(cluster, load)
-}
-
 /// Waits until all kubelets run [`NEW`]. Each old kubelet's static pods have to end with it.
-fn wait_kubelets(cluster: &Cluster<'_>, load: Load) -> Result<()> {
+fn wait_kubelets(cluster: &Cluster<'_>, load: Load, rollouts: usize) -> Result<()> {
     wait_idle(cluster, LIMIT)?;
     let seen = load.end()?;
     tell(&cluster.name, &format!("all kubelets run {NEW}: {seen:?}"));
-    seen.check_nothing_failed(Changes::rollouts(1))?;
+    seen.check_nothing_failed(Changes::rollouts(rollouts))?;
     check_kubelets(cluster, NEW)?;
     // etcd would fail again and again if an old one still had its port and its data.
     let restarts = "-o=jsonpath={.items[*].status.containerStatuses[*].restartCount}";

@@ -16,8 +16,11 @@ use crate::api::{Response, respond};
 use crate::machine::{Disk, Machine, Servers};
 use crate::world::World;
 
+mod host;
+
 #[derive(Clone)]
 pub struct Agent {
+    pub host: host::Host,
     pub is_stopped: bool,
     /// Static pods and the kubelet do not start with new files, and get their old ones back.
     pub goes_back: bool,
@@ -44,6 +47,7 @@ impl Agent {
     pub fn new(name: &str, disk: &Disk) -> Self {
         let flag = |start| disk.value(AGENT_MANIFEST, start).unwrap();
         let mut agent = Self {
+            host: host::Host::default(),
             is_stopped: false,
             goes_back: false,
             loses_next: false,
@@ -153,10 +157,10 @@ pub fn serve(world: &mut World, name: &str, request: &http::Request<Bytes>) -> R
     let (machine, now) = (&world.machines[name], world.clock.now());
     let agent = machine.agent.as_ref().unwrap();
     match (request.method().as_str(), request.uri().path()) {
-        ("GET", "/v1/report") => respond(
-            200,
-            serde_json::to_vec(&agent.report(machine, now)).unwrap(),
-        ),
+        ("GET", "/v1/report") => host::report(machine, request.uri().query(), now),
+        ("POST", "/v1/host-changes") => host::change(world, name, request.body()),
+        ("POST", "/v1/confirmations") => host::confirm(world, name, request.body()),
+        ("POST", "/v1/rejoin") => host::rejoin(world, name, request.body()),
         ("POST", "/v1/changes") => {
             let change = Change::from_json(request.body()).unwrap();
             let last = agent.restart.as_ref().map(|last| &last.name);

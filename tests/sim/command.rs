@@ -15,7 +15,8 @@
 //!
 //! Machines, several separated by commas:
 //! - `machine <m> boots` reinstalls it with its published machine config, `... boots from <secret>` with another one
-//! - `machine <m> loses power`, `comes back`, `is cut off`, `is reached again`; its disk `is full`, `is emptied`
+//! - `machine <m> loses power`, `comes back`, `is cut off`, `is reached again`; its disk `is full`, `is emptied`;
+//!   `is patched`, and asks for a reboot
 //! - `agent on <m> stops`, `starts`; `file <path> on <m> is edited`; `agents take <time>` sets how long the agents on
 //!   machines of EtcdClusters take to answer
 //! - `agent on <m> does not listen after its update`, until the old one `starts`. No machine can pull an image with `typo` in

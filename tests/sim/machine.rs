@@ -66,6 +66,10 @@ impl Disk {
             .insert(path.to_owned(), Arc::new((reported, content)));
     }
 
+    pub fn remove(&mut self, path: &str) {
+        self.0.remove(path);
+    }
+
     pub fn read(&self, path: &str) -> Option<Vec<u8>> {
         Some(self.0.get(path)?.1.clone())
     }

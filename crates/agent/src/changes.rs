@@ -12,6 +12,7 @@ use super::Settings;
 use super::disk;
 use super::journal::Journal;
 use super::report::{TooManyFiles, files, kubelet_files};
+use crate::machine::notes::Confirmation;
 use crate::machine::{
     AGENT_FOLDER, COMPONENT_KUBECONFIGS, Change, MachinePod, Overwritten, Refusal, ReportedFile,
     etcd_folders, seen_folders,
@@ -28,6 +29,9 @@ pub(super) enum ChangeError {
     /// The machine must not make it now.
     #[error(transparent)]
     Refused(#[from] Refusal),
+    /// A new agent has yet to prove itself.
+    #[error("{0}")]
+    Later(String),
     /// The machine's files cannot be listed.
     #[error(transparent)]
     Files(#[from] TooManyFiles),
@@ -91,6 +95,16 @@ pub(super) fn check(
         now,
     )?;
     Ok(found)
+}
+
+/// Takes in what the operator knows about the files.
+pub(super) fn confirm(settings: &Settings, told: Confirmation) -> Result<(), ChangeError> {
+    if told.machine != settings.machine {
+        return Err(Refusal::OtherMachine(settings.machine.clone()).into());
+    }
+    let (found, mut journal) = known(settings)?;
+    journal.confirm(told, &found);
+    Ok(journal.write(&settings.state)?)
 }
 
 /// Returns the content of a file by its path, if that can be read.

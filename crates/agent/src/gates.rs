@@ -8,7 +8,7 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 use crate::bounds::Bound;
-use crate::machine::{API_SERVER_PAUSE, PodProbe, RestartStep};
+use crate::machine::{API_SERVER_PAUSE, MachinePod, PodProbe, RestartStep};
 
 /// Interval between probes. A pod that restarts is away for longer.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -62,6 +62,17 @@ pub(super) async fn wait<K: Future<Output = ()>>(
     }
 }
 
+/// Waits until a pod answers whose predecessor is known to have ended.
+pub(super) async fn wait_for_start(pod: MachinePod, probe: &PodProbe) -> Result<(), String> {
+    let gate = Gate::new(probe);
+    let started = timeout(probe.start, starts(|| gate.check(), || async {})).await;
+    started.map_err(|_| late(pod.name(), "answered", probe.start))
+}
+
+fn late(pod: &str, what: &str, limit: Duration) -> String {
+    format!("{pod} has not {what} within {} s", limit.as_secs())
+}
+
 /// Whether a pod answers now.
 pub(super) async fn answers(probe: &PodProbe) -> bool {
     check_once(probe).await == Some(PodState::Answers)
@@ -96,21 +107,17 @@ async fn watch<F: Future<Output = PodState>, K: Future<Output = ()>>(
         RestartStep::Restart(pod) => (pod.name(), false),
         RestartStep::Kubelet { .. } => ("kubelet", false),
     };
-    let late = |what: &str, limit: Duration| {
-        let seconds = limit.as_secs();
-        format!("{pod} has not {what} within {seconds} s")
-    };
     // systemd has stopped the old kubelet. The new one may listen before any probe has missed it.
     if !matches!(step, RestartStep::Kubelet { .. }) {
         let limit = NOTICE + probe.grace + PATIENCE;
         let ended = timeout(limit, ends(&check, is_stopped)).await;
-        ended.map_err(|_| late("ended", limit))?;
+        ended.map_err(|_| late(pod, "ended", limit))?;
     }
     if is_stopped {
         return Ok(());
     }
     let started = timeout(probe.start, starts(&check, free)).await;
-    started.map_err(|_| late("answered", probe.start))
+    started.map_err(|_| late(pod, "answered", probe.start))
 }
 
 /// Waits until the old pod has ended. One that is to restart may never end, because its new manifest may mean the same to the

@@ -15,10 +15,9 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::changes::ChangeError;
 use super::journal::Journal;
-use super::{Settings, disk, program, static_pods};
+use super::{Settings, disk, program};
 use crate::bounds::Bound;
 use crate::domain::{KubeVersion, shell_word, untrusted};
-use crate::machine::RestartStep;
 
 /// Name of the script in the agent's state folder. `etcd-guard` has its full path.
 const SCRIPT: &str = "kubelet";
@@ -108,16 +107,33 @@ pub(super) fn installed_kubelet(
     if !program::is_manual() {
         return None;
     }
-    let note = settings.state.join(INSTALLED);
-    let noted = || program::release(&fs::read_to_string(&note).ok()?);
+    let command = format!("timeout 20 {} --version", program::KUBELET);
+    program::release(&noted(settings, INSTALLED, &command, is_busy, now)?)
+}
+
+/// What a shell `command` has printed on the host, on one line. The answer is kept in the file `name` for some minutes, and for as
+/// long as a change is under way (`is_busy`).
+pub(super) fn noted(
+    settings: &Settings,
+    name: &str,
+    command: &str,
+    is_busy: bool,
+    now: Timestamp,
+) -> Option<String> {
+    let note = settings.state.join(name);
+    let noted = || {
+        fs::read_to_string(&note)
+            .ok()
+            .filter(|text| !text.is_empty())
+    };
     let before = noted();
     let written = written(&note).and_then(|at| Timestamp::try_from(at).ok());
     let is_recent = written.is_some_and(|at| now.duration_since(at).abs() < NOTED);
     if !is_busy
         && !is_recent
-        && let Err(error) = ask_version(settings, &note)
+        && let Err(error) = ask(settings, &note, command)
     {
-        tracing::warn!(%error, "cannot determine the installed kubelet");
+        tracing::warn!(%error, name, "cannot ask the host");
     }
     noted().or(before)
 }
@@ -144,12 +160,16 @@ pub(super) fn order(settings: &Settings, command: &str) -> io::Result<PathBuf> {
 }
 
 /// Has systemd write a new `note`, and waits for that briefly. The old one stays until then.
-fn ask_version(settings: &Settings, note: &Path) -> io::Result<()> {
+pub(super) fn ask(settings: &Settings, note: &Path, command: &str) -> io::Result<()> {
     let before = written(note);
-    let (kubelet, to) = (program::KUBELET, shell_word(&note.to_string_lossy()));
+    // Another order is waiting, such as a restart of the kubelet.
+    if settings.state.join(SCRIPT).exists() {
+        return Ok(());
+    }
+    let to = shell_word(&note.to_string_lossy());
     let script = order(
         settings,
-        &format!("echo $(timeout 20 {kubelet} --version) >{to}"),
+        &format!("set -f; echo $(set +f; {command}) >{to}"),
     )?;
     for _ in 0..GLANCES {
         if written(note).is_some_and(|now| Some(now) != before) {
@@ -170,19 +190,12 @@ pub(super) fn dismiss(settings: &Settings) -> io::Result<()> {
     Ok(())
 }
 
-/// Carries out the part of a step that is no change of files.
-pub(super) fn carry_out(step: &RestartStep) -> Result<(), String> {
-    match step {
-        RestartStep::Fetch(version) => program::fetch(*version, ctr),
-        RestartStep::Installed(version) => program::check_installed(*version),
-        RestartStep::Kubelet { ends_pods } => {
-            restart_kubelet(*ends_pods, Path::new(HOLD), systemctl, static_pods::end)
-        }
-        RestartStep::Write(_)
-        | RestartStep::Stop(_)
-        | RestartStep::Pause
-        | RestartStep::Restart(_) => Ok(()),
-    }
+/// Restarts the kubelet. If it `ends_pods`, calls `end_pods` while it is stopped.
+pub(super) fn restart(
+    ends_pods: bool,
+    end_pods: impl Fn() -> Result<(), String>,
+) -> Result<(), String> {
+    restart_kubelet(ends_pods, Path::new(HOLD), systemctl, end_pods)
 }
 
 /// Restarts the kubelet whatever else fails: without it, nothing starts again, not even with the old files.
@@ -220,12 +233,12 @@ fn write_hold(hold: &Path) -> Result<(), String> {
     written.map_err(|error| format!("{}: {error}", hold.display()))
 }
 
-fn systemctl(arguments: &[&str]) -> Result<(), String> {
+pub(super) fn systemctl(arguments: &[&str]) -> Result<(), String> {
     run(PATIENCE, &[&["systemctl"][..], arguments].concat()).map(drop)
 }
 
 /// Runs `ctr images` in the namespace of the kubelet's images. Returns what it prints.
-fn ctr(arguments: &[&str]) -> Result<String, String> {
+pub(super) fn ctr(arguments: &[&str]) -> Result<String, String> {
     let words = [&["ctr", "-n", "k8s.io", "images"][..], arguments].concat();
     run(Bound::KubeletMilliseconds.time(), &words)
 }

@@ -9,9 +9,13 @@ use std::path::Path;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::on_host::{self, OnHost};
 use super::{disk, program, report};
+use crate::domain::sha256_hex;
+use crate::machine::host::{REBOOT_STEP, WRITE_HOST_FILES};
+use crate::machine::notes::{BEFORE_COMMANDS, COMMANDS, Confirmation, FIRST_BOOT_SUMS, note_path};
 use crate::machine::{
-    KUBELET_FILES, KubeletChange, MachinePod, Overwrites, Overwritten, ReportedFile,
+    Change, KUBELET_FILES, KubeletChange, MachinePod, Overwrites, Overwritten, ReportedFile,
     RestartProgress, RestartStep, main_image, needed_steps,
 };
 use crate::versions::etcd_minor;
@@ -31,6 +35,9 @@ pub(super) struct Journal {
     /// Files whose edits were overwritten.
     #[serde(default)]
     overwrites: Overwrites,
+    /// Notes about host files and commands, which reports list with the files.
+    #[serde(default)]
+    pub notes: Vec<ReportedFile>,
 }
 
 /// A change that restarts static pods or the kubelet, which may take minutes.
@@ -56,6 +63,9 @@ pub(super) struct Restart {
     /// When it was noted.
     #[serde(default)]
     pub begun: Timestamp,
+    /// Set for a change of `POST /v1/host-changes`.
+    #[serde(default)]
+    pub host: Option<OnHost>,
 }
 
 /// A file whose new version is staged, and whose old version is kept.
@@ -76,7 +86,10 @@ impl Journal {
             if error.kind() != io::ErrorKind::NotFound {
                 tracing::warn!(%error, "the journal cannot be read: edits until now are forgotten");
             }
-            Self::new(found.to_vec())
+            Self {
+                notes: before_commands(found),
+                ..Self::new(found.to_vec())
+            }
         })
     }
 
@@ -87,6 +100,7 @@ impl Journal {
             change: Vec::new(),
             restart: None,
             overwrites: Overwrites::default(),
+            notes: Vec::new(),
         }
     }
 
@@ -111,6 +125,8 @@ impl Journal {
         let restarting = restarting.map(|file| &file.old.path);
         // Otherwise the operator would not send the change again, which finishes it.
         let changing = self.change.iter().map(|file| &file.path);
+        let of_host = self.restart.iter().flat_map(|restart| &restart.host);
+        let changing = changing.chain(of_host.flat_map(|host| host.work.paths()));
         let changing: BTreeSet<&String> = changing.chain(restarting).collect();
         edited.difference(&changing).copied().cloned().collect()
     }
@@ -160,12 +176,12 @@ impl Journal {
     /// Whether a change waits for the process on the host.
     pub(super) fn waits_for_host(&self) -> bool {
         let restart = self.restarting();
-        restart.is_some_and(|restart| restart.kubelet.is_some() && !restart.is_taken_up)
+        restart.is_some_and(|restart| restart.is_on_host() && !restart.is_taken_up)
     }
 
     /// Notes that the process on the host is at work. After that, the agent does not abandon the change.
     pub(super) fn take_up(&mut self, folder: &Path) -> io::Result<()> {
-        let is_of_host = |restart: &&mut Restart| restart.kubelet.is_some();
+        let is_of_host = |restart: &&mut Restart| restart.is_on_host();
         let restart = self.restart.as_mut().filter(is_of_host);
         if let Some(restart) = restart.filter(|restart| !restart.steps.is_empty()) {
             restart.is_taken_up = true;
@@ -187,7 +203,11 @@ impl Journal {
     pub(super) fn progress(&self) -> Option<RestartProgress> {
         self.restart.as_ref().map(|restart| RestartProgress {
             name: restart.name.clone(),
-            step: restart.steps.first().map(ToString::to_string),
+            step: restart.steps.first().map(|step| match step {
+                _ if *step == WRITE_HOST_FILES => "write host files".to_owned(),
+                _ if *step == REBOOT_STEP && restart.host.is_some() => "reboot".to_owned(),
+                step => step.to_string(),
+            }),
             failed: restart.failed.clone(),
         })
     }
@@ -243,12 +263,55 @@ impl Journal {
                 self.wrote(new);
             }
         }
+        let host = self
+            .restart
+            .as_mut()
+            .and_then(|restart| restart.host.take());
+        let has_failed = self.restart.iter().any(|restart| restart.failed.is_some());
+        if let Some(host) = host.as_ref().filter(|_| !has_failed) {
+            self.wrote_on_host(host)?;
+        }
         self.write(folder)?;
+        if host.is_some() {
+            on_host::discard(folder)?;
+        }
         let mut paths = files.iter().map(|file| Path::new(&file.old.path));
         paths.try_for_each(disk::discard)
     }
 
-    fn wrote(&mut self, file: &ReportedFile) {
+    /// Notes the new host files. Those in folders that the agent sees count as last written, too.
+    fn wrote_on_host(&mut self, host: &OnHost) -> io::Result<()> {
+        for path in host.work.paths() {
+            let notes = [note_path(path), format!("{BEFORE_COMMANDS}{path}")];
+            self.notes.retain(|note| !notes.contains(&note.path));
+            self.files.retain(|file| file.path != *path);
+            if host.seen.contains(path) {
+                self.files.extend(found(Path::new(path))?);
+            }
+        }
+        let notes = host.written.iter().map(|(note, _)| note.clone());
+        self.notes.extend(notes);
+        Ok(())
+    }
+
+    /// Takes in what the operator knows, as far as it is still true of the files that were `found`.
+    pub(super) fn confirm(&mut self, told: Confirmation, found: &[ReportedFile]) {
+        if self.notes.iter().all(|note| note.path != COMMANDS) {
+            self.notes.extend(told.notes);
+        }
+        for file in told.right.iter().filter(|file| found.contains(file)) {
+            self.wrote(file);
+        }
+        let is_gone = |path: &String| found.iter().all(|file| file.path != *path);
+        let unwanted = |path: &String| told.unwanted.contains(path) && is_gone(path);
+        self.files.retain(|file| !unwanted(&file.path));
+    }
+
+    pub(super) fn wrote(&mut self, file: &ReportedFile) {
+        if !self.has(file) {
+            let before = format!("{BEFORE_COMMANDS}{}", file.path);
+            self.notes.retain(|note| note.path != before);
+        }
         self.files.retain(|before| before.path != file.path);
         self.files.push(file.clone());
     }
@@ -261,6 +324,52 @@ impl Journal {
 }
 
 impl Restart {
+    /// A change that has yet to get its name, and of which no step is done.
+    pub(super) fn new(
+        change: &Change,
+        files: Vec<Replaced>,
+        steps: Vec<RestartStep>,
+        now: Timestamp,
+    ) -> Self {
+        Self {
+            name: String::new(),
+            files,
+            steps,
+            failed: None,
+            rollback_failed: false,
+            kubelet: change.kubelet.clone(),
+            is_taken_up: false,
+            begun: now,
+            host: None,
+        }
+    }
+
+    /// Whether the process on the host makes this change, and not the agent's pod.
+    pub(super) fn is_on_host(&self) -> bool {
+        self.kubelet.is_some() || self.host.is_some()
+    }
+
+    /// The steps that undo a change on the host: those that have begun, and the start of each pod that these have touched.
+    fn undoing(&self, planned: &[RestartStep]) -> Vec<RestartStep> {
+        let begun = planned.len().saturating_sub(self.steps.len()) + 1;
+        let is_touched = |step: &RestartStep| match step {
+            RestartStep::Restart(pod) => {
+                let mut files = self.files.iter().filter(|file| file.old != file.new);
+                let is_new = files.any(|file| file.old.path == pod.manifest());
+                let mut steps = planned.iter().take(begun);
+                steps.any(|step| *step == RestartStep::Stop(*pod))
+                    || (is_new && self.has_put(&pod.manifest()))
+            }
+            _ => false,
+        };
+        let steps = planned.iter().enumerate();
+        let steps = steps.filter(|(index, step)| *index < begun || is_touched(step));
+        let steps = steps.map(|(_, step)| step.clone());
+        steps
+            .filter(|step| !step.readies_kubelet() && *step != REBOOT_STEP)
+            .collect()
+    }
+
     /// Puts the new version in place, or the old one after a failure. `false`: somebody has edited the file.
     pub(super) fn put(&self, path: &str) -> io::Result<bool> {
         let Some(file) = self.files.iter().find(|file| file.old.path == path) else {
@@ -333,6 +442,7 @@ impl Restart {
             }
         }
         self.steps = match &self.kubelet {
+            _ if let Some(host) = &self.host => self.undoing(&host.steps),
             None => {
                 let is_same = |path: &str| disk::is_reworded(Path::new(path));
                 needed_steps(replaced, is_same, self.has(MachinePod::ApiServer))
@@ -358,7 +468,10 @@ impl Restart {
             etcd_minor(image.split('@').next()?.rsplit(':').next()?)
         };
         let (old, new) = (minor(disk::kept(path)), minor(disk::read(path)));
-        let has_answered = !self.steps.contains(&RestartStep::Restart(MachinePod::Etcd));
+        // A kubelet that fails may have started it before.
+        let has_answered = !self.steps.contains(&RestartStep::Restart(MachinePod::Etcd))
+            || (matches!(self.steps.first(), Some(RestartStep::Kubelet { .. }))
+                && self.has_put(&manifest));
         let mut files = self.files.iter_mut();
         let file = files.find(|file| file.old.path == manifest);
         match file.filter(|_| has_answered && old.is_some() && new > old) {
@@ -381,6 +494,24 @@ impl Restart {
         let paths = self.files.iter().map(|file| file.old.path.as_str());
         paths.filter(|path| KUBELET_FILES.contains(path))
     }
+}
+
+/// Notes the files that `preCommands` have edited, by the sums that the first boot has taken before them.
+fn before_commands(found: &[ReportedFile]) -> Vec<ReportedFile> {
+    let sums = fs::read_to_string(disk::place(Path::new(FIRST_BOOT_SUMS))).unwrap_or_default();
+    let sums = sums.lines().filter_map(|line| line.split_once("  "));
+    let edited = sums.filter_map(|(sha256, path)| {
+        let now = found.iter().find(|file| file.path == path)?;
+        let content = fs::read(disk::place(Path::new(path))).ok()?;
+        // A report hashes some files without their lines for the first boot, so no sum is comparable.
+        let is_comparable = sha256_hex(content) == now.sha256;
+        (is_comparable && now.sha256 != sha256).then(|| ReportedFile {
+            path: format!("{BEFORE_COMMANDS}{path}"),
+            mode: now.mode,
+            sha256: sha256.to_owned(),
+        })
+    });
+    edited.collect()
 }
 
 /// A file as it is now. `None`: it does not exist.

@@ -7,7 +7,10 @@
 //! program does that on the host (`host`). Only that process runs commands, fetches a kubelet (`program`, `image`), ends
 //! static pods (`static_pods`) and notices a kubelet that does not start (`crash_loop`). `update` replaces the agent itself.
 //!
-//! The agent never reveals the content of a file, never writes a file that `machine` does not list, and connects to nothing but
+//! That process also writes the files that may be anywhere (`host_files`), and reboots (`reboot`). `rejoin` starts a new etcd
+//! member on an old disk, and `last_line` says why something has ended.
+//!
+//! The agent never reveals the content of a file, writes only files of the machine config, and connects to nothing but
 //! the static pods of its machine. A new verb gets its route here, a file of its own, and its type in `machine`, which the
 //! operator shares. The operator also uses this crate's [`clock`] and HTTP server ([`listen`]).
 #![cfg_attr(
@@ -29,11 +32,16 @@ mod crash_loop;
 mod disk;
 mod gates;
 mod host;
+mod host_files;
 mod image;
 mod journal;
+mod last_line;
 pub mod listen;
+mod on_host;
 mod pause;
 mod program;
+mod reboot;
+mod rejoin;
 mod report;
 mod restart;
 mod static_pods;
@@ -48,7 +56,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Bytes;
-use axum::extract::{DefaultBodyLimit, State};
+use axum::extract::{DefaultBodyLimit, RawQuery, State};
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use axum::routing::{get, post};
@@ -71,6 +79,7 @@ use self::report::TooManyFiles;
 pub use self::update::{rolled_back, untried};
 use crate::bounds::Bound;
 use crate::clock::Clock;
+use crate::machine::host::{HostChange, HostReport};
 use crate::machine::{AGENT_FOLDER, AGENT_STATE_FOLDER, Change, MIN_FREE_SPACE, MachineReport};
 
 /// Pause before a change that the file system has stopped is tried again.
@@ -146,6 +155,10 @@ pub async fn run(settings: &Settings, shutdown: CancellationToken) -> Result<(),
     if let Err(error) = alone(settings, |settings| update::resume(settings, now)) {
         tracing::warn!(%error, "cannot resume an update of the agent");
     }
+    reboot::forget(settings);
+    // Not a task of the runtime, which would wait for it at the end.
+    let own = settings.clone();
+    std::thread::spawn(move || reboot::learn(&own));
     let address = settings.listen;
     let listener = TcpListener::bind(address).await;
     let listener = listener.map_err(|source| AgentError::Bind { address, source })?;
@@ -258,7 +271,7 @@ impl Agent {
 fn refused(error: &ChangeError) -> (StatusCode, String) {
     let status = match error {
         ChangeError::Unreadable(_) => StatusCode::BAD_REQUEST,
-        ChangeError::Refused(_) => StatusCode::CONFLICT,
+        ChangeError::Refused(_) | ChangeError::Later(_) => StatusCode::CONFLICT,
         ChangeError::Files(_) | ChangeError::Disk(_) => StatusCode::INTERNAL_SERVER_ERROR,
     };
     (status, error.to_string())
@@ -269,23 +282,46 @@ pub fn routes(agent: Arc<Agent>) -> Router {
     Router::new()
         .route("/v1/report", get(get_report))
         .route("/v1/changes", post(post_change))
+        .route("/v1/confirmations", post(post_confirmation))
+        .route("/v1/rejoin", post(post_rejoin))
         .layer(DefaultBodyLimit::max(Bound::ChangeBytes.limit()))
+        .route(
+            "/v1/host-changes",
+            post(post_host_change).layer(DefaultBodyLimit::max(Bound::MachineSpecBytes.limit())),
+        )
         .with_state(agent)
 }
 
+/// The body of a report.
+#[derive(serde::Serialize)]
+struct Report {
+    #[serde(flatten)]
+    machine: MachineReport,
+    host: HostReport,
+}
+
+/// With the query `boot`, also says when the machine has booted, for which it has to ask the host.
 async fn get_report(
     State(agent): State<Arc<Agent>>,
+    RawQuery(query): RawQuery,
 ) -> Result<impl IntoResponse, (StatusCode, String)> {
     let uptime = agent.clock.monotonic();
     let seen = agent.work(move |settings| {
         let probe = restart::api_server(settings, uptime);
-        scan(settings).map(|report| (report, probe))
+        let report = scan(settings)?;
+        let is_busy = report.restart.iter().any(|last| last.step.is_some());
+        let asked = query.filter(|query| query == "boot");
+        let host = asked.map(|_| reboot::report(settings, is_busy, Clock::system().now()));
+        Ok::<_, TooManyFiles>((report, host.unwrap_or_default(), probe))
     });
-    let (mut report, probe) = seen.await.map_err(|error| refused(&error))?;
+    let (mut report, host, probe) = seen.await.map_err(|error| refused(&error))?;
     if let Some(probe) = probe {
         report.api_server_down = gates::is_down(&probe).await;
     }
-    let text = serde_json::to_string(&report);
+    let text = serde_json::to_string(&Report {
+        machine: report,
+        host,
+    });
     let text = text.map_err(|error| (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
     Ok(([(header::CONTENT_TYPE, "application/json")], text))
 }
@@ -311,7 +347,7 @@ fn scan(settings: &Settings) -> Result<MachineReport, TooManyFiles> {
         kubelet_expired: report::is_kubelet_locked_out(now),
         disk_pressure: disk::free_space(&settings.state).is_ok_and(|free| free < MIN_FREE_SPACE),
         installed_kubelet: host::installed_kubelet(settings, is_busy, now),
-        files,
+        files: [files, journal.notes].concat(),
     };
     update::with_running_manifest(settings, &mut report.files);
     Ok(report)
@@ -319,32 +355,62 @@ fn scan(settings: &Settings) -> Result<MachineReport, TooManyFiles> {
 
 /// Responds once the change is made, which takes milliseconds, or once it is noted if something restarts. A client that misses
 /// the response finds the change in the next report.
-async fn post_change(
-    State(agent): State<Arc<Agent>>,
-    body: Bytes,
-) -> Result<StatusCode, (StatusCode, String)> {
-    let noting = Arc::clone(&agent);
-    let make = move |settings: &Settings| {
+async fn post_change(State(agent): State<Arc<Agent>>, body: Bytes) -> Response {
+    take(agent, move |settings, now| {
         let change = Change::from_json(&body).map_err(ChangeError::Unreadable)?;
-        let now = Clock::system().now();
-        let made = match &change.restart {
-            None => update::make(settings, &change, now),
-            Some(name) => restart::begin(settings, &change, name, now).map(|()| None),
-        };
-        // Not after the response: the client may disconnect before, and nothing else would start the change.
-        if made.is_ok() {
-            noting.noted.notify_one();
+        match &change.restart {
+            None => match update::make(settings, &change, now)? {
+                Some(why) => Err(ChangeError::Later(why)),
+                None => Ok(()),
+            },
+            Some(name) => restart::begin(settings, &change, name, now),
         }
-        made
-    };
-    let made = agent.work(make).await;
-    let waits = made.map_err(|error| {
+    })
+    .await
+}
+
+async fn post_host_change(State(agent): State<Arc<Agent>>, body: Bytes) -> Response {
+    take(agent, move |settings, now| {
+        let change = HostChange::from_json(&body).map_err(ChangeError::Unreadable)?;
+        restart::begin_on_host(settings, &change, now)
+    })
+    .await
+}
+
+async fn post_rejoin(State(agent): State<Arc<Agent>>, body: Bytes) -> Response {
+    take(agent, move |settings, _| {
+        let change = Change::from_json(&body).map_err(ChangeError::Unreadable)?;
+        rejoin::rejoin(settings, &change)
+    })
+    .await
+}
+
+async fn post_confirmation(State(agent): State<Arc<Agent>>, body: Bytes) -> Response {
+    take(agent, move |settings, _| {
+        let told = serde_json::from_slice(&body);
+        let told = told.map_err(|error| ChangeError::Unreadable(error.to_string()))?;
+        changes::confirm(settings, told)
+    })
+    .await
+}
+
+type Response = Result<StatusCode, (StatusCode, String)>;
+
+/// Makes or notes what a request asks for.
+async fn take(
+    agent: Arc<Agent>,
+    make: impl FnOnce(&Settings, jiff::Timestamp) -> Result<(), ChangeError> + Send + 'static,
+) -> Response {
+    let noting = Arc::clone(&agent);
+    let made = agent.work(move |settings| {
+        // Not after the response: the client may disconnect before, and nothing else would start the change.
+        make(settings, Clock::system().now()).inspect(|()| noting.noted.notify_one())
+    });
+    made.await.map_err(|error| {
         tracing::warn!(%error, "refused a change");
         refused(&error)
     })?;
-    waits.map_or(Ok(StatusCode::NO_CONTENT), |why| {
-        Err((StatusCode::CONFLICT, why))
-    })
+    Ok(StatusCode::NO_CONTENT)
 }
 
 #[cfg(test)]

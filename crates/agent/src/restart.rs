@@ -10,10 +10,15 @@ use jiff::Timestamp;
 use super::Settings;
 use super::changes::{self, ChangeError};
 use super::journal::{Journal, Replaced, Restart};
-use super::{disk, host, pause, program};
+use super::on_host::OnHost;
+use super::{disk, host, host_files, pause, program};
+use crate::domain::is_below;
+use crate::machine::host::HostChange;
+use crate::machine::notes::Confirmation;
 use crate::machine::{
-    Change, KUBELET_CONFIG, KUBELET_FLAGS, MachinePod, PodProbe, Refusal, ReportedFile,
-    RestartStep, kubelet_probe, needed_steps, new_in_manifest, pod_probe, says_the_same,
+    Change, KUBELET_CONFIG, KUBELET_FLAGS, KubeletChange, MachinePod, PodProbe, Refusal,
+    ReportedFile, RestartStep, kubelet_probe, needed_steps, new_in_manifest, pod_probe,
+    says_the_same, seen_folders,
 };
 
 /// How long an API server may take to start after a boot. Its agent starts at the same time.
@@ -26,46 +31,126 @@ pub(super) fn begin(
     name: &str,
     now: Timestamp,
 ) -> Result<(), ChangeError> {
-    let mut journal = changes::resume(settings)?;
-    if journal
-        .restart
-        .as_ref()
-        .is_some_and(|last| last.name == name)
-    {
+    let Some(journal) = unless_known(settings, name)? else {
         return Ok(());
-    }
-    let found = changes::check(settings, change, &journal, now)?;
-    let old = |path: &str| -> Result<ReportedFile, Refusal> {
-        let old = found.iter().find(|file| file.path == path);
-        old.cloned().ok_or_else(|| Refusal::Edited(path.to_owned()))
     };
-    let mut files = Vec::new();
-    for (path, file) in &change.files {
-        let (old, new) = (old(path)?, file.reported(path));
-        if old != new {
-            disk::stage(Path::new(path), file.mode, &file.content)?;
-            files.push(Replaced { old, new });
-        }
-    }
-    let has_api_server = old(&MachinePod::ApiServer.manifest()).is_ok();
+    let found = changes::check(settings, change, &journal, now)?;
+    let files = stage(change, &found)?;
+    let has_api_server = pods(&found).contains(&MachinePod::ApiServer);
     let steps = match &change.kubelet {
         None if change.pauses_api_server && files.is_empty() => pause::steps(),
         None => {
-            let is_same = |path: &str| {
-                let old = disk::read(Path::new(path));
-                let new = change.files.get(path).map(|file| &file.content);
-                new.is_some_and(|new| old.is_ok_and(|old| says_the_same(&old, new)))
-            };
             let paths = files.iter().map(|file| file.old.path.as_str());
-            needed_steps(paths, is_same, has_api_server)
+            needed_steps(paths, |path| is_reworded(change, path), has_api_server)
         }
         // The kubelet has everything.
         Some(kubelet) if files.is_empty() && kubelet.from == kubelet.to => Vec::new(),
         Some(kubelet) => kubelet.steps(has_api_server),
     };
-    for step in &steps {
-        if let RestartStep::Stop(pod) = step {
-            let old = old(&pod.manifest())?;
+    let restart = Restart::new(change, files, steps, now);
+    record(settings, journal, name, restart, &found)
+}
+
+/// The same for a change on the host.
+pub(super) fn begin_on_host(
+    settings: &Settings,
+    all: &HostChange,
+    now: Timestamp,
+) -> Result<(), ChangeError> {
+    let (change, work) = (&all.change, &all.work);
+    let name = change.restart.as_deref();
+    let name = name.ok_or_else(|| ChangeError::Unreadable("it has no name".to_owned()))?;
+    let Some(mut journal) = unless_known(settings, name)? else {
+        return Ok(());
+    };
+    host_files::check(settings, all, &journal.notes)?;
+    // The operator has decided what becomes of edits of these files.
+    let (found, _) = changes::known(settings)?;
+    let is_ours = |file: &&ReportedFile| work.paths().any(|path| *path == file.path);
+    let decided = Confirmation {
+        right: found.iter().filter(is_ours).cloned().collect(),
+        unwanted: work.paths().cloned().collect(),
+        ..Confirmation::default()
+    };
+    journal.confirm(decided, &found);
+    for half in all.halves() {
+        changes::check(settings, &half, &journal, now)?;
+    }
+    let files = stage(change, &found)?;
+    let paths: Vec<&str> = files.iter().map(|file| file.old.path.as_str()).collect();
+    let is_same = |path: &str| is_reworded(change, path);
+    let steps = work.steps(&paths, is_same, change.kubelet.as_ref(), &pods(&found));
+    let etcd = MachinePod::Etcd.manifest();
+    let folders = seen_folders(&settings.certificates_dir);
+    let is_seen = |path: &&String| folders.iter().any(|folder| is_below(path, folder));
+    let host = OnHost {
+        written: host_files::receive(&settings.state, all)?,
+        seen: work.paths().filter(is_seen).cloned().collect(),
+        ends_etcd: (!paths.contains(&etcd.as_str()) || is_same(&etcd))
+            && !change.kubelet.as_ref().is_some_and(KubeletChange::is_minor),
+        steps: steps.clone(),
+        work: work.clone(),
+    };
+    let restart = Restart {
+        host: Some(host),
+        ..Restart::new(change, files, steps, now)
+    };
+    record(settings, journal, name, restart, &found)
+}
+
+/// The journal. `None`: its last change has this name.
+fn unless_known(settings: &Settings, name: &str) -> Result<Option<Journal>, ChangeError> {
+    let journal = changes::resume(settings)?;
+    let is_known = journal.restart.iter().any(|last| last.name == name);
+    Ok((!is_known).then_some(journal))
+}
+
+/// The static pods of a machine with these files.
+fn pods(found: &[ReportedFile]) -> Vec<MachinePod> {
+    let has = |pod: &MachinePod| old(found, &pod.manifest()).is_ok();
+    MachinePod::ALL.into_iter().filter(has).collect()
+}
+
+fn old(found: &[ReportedFile], path: &str) -> Result<ReportedFile, Refusal> {
+    let old = found.iter().find(|file| file.path == path);
+    old.cloned().ok_or_else(|| Refusal::Edited(path.to_owned()))
+}
+
+/// Whether the new version of a file says the same as the present one.
+fn is_reworded(change: &Change, path: &str) -> bool {
+    let old = disk::read(Path::new(path));
+    let new = change.files.get(path).map(|file| &file.content);
+    new.is_some_and(|new| old.is_ok_and(|old| says_the_same(&old, new)))
+}
+
+/// Stages the files of a change that differ from those that were `found`.
+fn stage(change: &Change, found: &[ReportedFile]) -> Result<Vec<Replaced>, ChangeError> {
+    let mut files = Vec::new();
+    for (path, file) in &change.files {
+        let (old, new) = (old(found, path)?, file.reported(path));
+        if old != new {
+            disk::stage(Path::new(path), file.mode, &file.content)?;
+            files.push(Replaced { old, new });
+        }
+    }
+    Ok(files)
+}
+
+/// Keeps the old files, and enters the change in the journal.
+fn record(
+    settings: &Settings,
+    mut journal: Journal,
+    name: &str,
+    mut restart: Restart,
+    found: &[ReportedFile],
+) -> Result<(), ChangeError> {
+    for file in &restart.files {
+        tracing::info!(path = %file.old.path, change = name, "is to be replaced");
+    }
+    let files = &mut restart.files;
+    for step in &restart.steps {
+        if let RestartStep::Stop(pod) | RestartStep::Restart(pod) = step {
+            let old = old(found, &pod.manifest())?;
             if files.iter().all(|file| file.old.path != old.path) {
                 disk::stage_again(Path::new(&old.path))?;
                 let new = old.clone();
@@ -76,19 +161,8 @@ pub(super) fn begin(
     let paths = || files.iter().map(|file| Path::new(&file.old.path));
     paths().try_for_each(disk::keep)?;
     disk::settle(paths())?;
-    for path in change.files.keys() {
-        tracing::info!(%path, change = name, "is to be replaced");
-    }
-    journal.restart = Some(Restart {
-        name: name.to_owned(),
-        files,
-        steps,
-        failed: None,
-        rollback_failed: false,
-        kubelet: change.kubelet.clone(),
-        is_taken_up: false,
-        begun: now,
-    });
+    restart.name = name.to_owned();
+    journal.restart = Some(restart);
     Ok(journal.write(&settings.state)?)
 }
 
@@ -102,7 +176,7 @@ pub(super) fn bring_back_api_server(
 ) -> Result<Option<(RestartStep, Option<PodProbe>)>, ChangeError> {
     let journal = Journal::read(&settings.state, &[]);
     let pod = MachinePod::ApiServer;
-    let restart = journal.restarting().filter(|one| one.kubelet.is_none());
+    let restart = journal.restarting().filter(|one| !one.is_on_host());
     let is_stopped = restart.is_some_and(|restart| {
         let etcd = RestartStep::Restart(MachinePod::Etcd);
         restart.steps[0] == RestartStep::Stop(pod) && restart.steps.contains(&etcd)
@@ -126,7 +200,7 @@ pub(super) fn next(
         journal.take_up(&settings.state)?;
     }
     let restart = journal.restarting();
-    let Some(restart) = restart.filter(|restart| restart.kubelet.is_some() == on_host) else {
+    let Some(restart) = restart.filter(|restart| restart.is_on_host() == on_host) else {
         if on_host {
             program::discard()?;
             host::dismiss(settings)?;
@@ -185,6 +259,25 @@ pub(super) fn beside(
     }
 }
 
+/// Puts the files of static pods in place while the kubelet is stopped, which then starts the pods with them. The manifest of
+/// the API server follows once etcd answers.
+pub(super) fn put_for_pods(settings: &Settings) -> Result<(), ChangeError> {
+    let journal = Journal::read(&settings.state, &[]);
+    let Some(restart) = journal.restarting() else {
+        return Ok(());
+    };
+    let paths = restart.files.iter().map(|file| &file.old.path);
+    let is_due = |path: &&String| {
+        MachinePod::reading(path).is_some() && **path != MachinePod::ApiServer.manifest()
+    };
+    for path in paths.filter(is_due) {
+        if !restart.put(path)? {
+            return Err(Refusal::Edited(path.clone()).into());
+        }
+    }
+    Ok(())
+}
+
 /// Notes that a step is done, or why it failed. After a failure, the old files come back.
 pub(super) fn note(settings: &Settings, seen: Result<(), String>) -> Result<(), ChangeError> {
     let mut journal = Journal::read(&settings.state, &[]);
@@ -202,6 +295,11 @@ pub(super) fn note(settings: &Settings, seen: Result<(), String>) -> Result<(), 
         }
         Err(why) => {
             let why = format!("{why}{}", suspects(restart));
+            if let Some(host) = restart.host.as_ref().filter(|_| restart.failed.is_some())
+                && let Err(error) = host.put(&settings.state, true)
+            {
+                tracing::warn!(%error, "a host file does not come back");
+            }
             tracing::warn!(%why, "the old files come back");
             restart.fail(&why)?;
         }

@@ -27,6 +27,16 @@ pub(super) fn end() -> Result<(), String> {
     end_all(|| processes(Path::new(CGROUPS)))
 }
 
+/// Ends the process of etcd, which the kubelet then starts again.
+pub(super) fn end_etcd() -> Result<(), String> {
+    let is_etcd = |process: &i32| {
+        let name = fs::read_to_string(format!("/proc/{process}/comm"));
+        name.is_ok_and(|name| name.trim_end() == "etcd")
+    };
+    let old = processes(Path::new(CGROUPS));
+    end_all(|| old.iter().copied().filter(is_etcd).collect())
+}
+
 fn end_all(left: impl Fn() -> BTreeSet<i32>) -> Result<(), String> {
     for signal in [Signal::TERM, Signal::KILL] {
         for process in left().into_iter().filter_map(Pid::from_raw) {

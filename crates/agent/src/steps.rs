@@ -8,8 +8,13 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::changes::ChangeError;
-use super::{Agent, RETRY, Settings, crash_loop, gates, host, restart};
-use crate::machine::{MachinePod, PodProbe, RestartStep};
+use super::journal::{Journal, Restart};
+use super::{
+    Agent, RETRY, Settings, alone, crash_loop, gates, host, last_line, program, reboot, restart,
+    static_pods,
+};
+use crate::machine::host::{REBOOT_STEP, WRITE_HOST_FILES};
+use crate::machine::{KubeletChange, MachinePod, PodProbe, RestartStep};
 
 /// Longest interval at which a kubelet retries an API server that does not answer.
 const HEARD: Duration = Duration::from_secs(60);
@@ -45,14 +50,16 @@ impl Agent {
         may_be_held: bool,
     ) -> Vec<Result<(), String>> {
         tracing::info!(%step, "new files for what reads them at its start");
-        let first = wait(step, probe, || Arc::clone(self).free_pod(may_be_held));
+        let first = wait(&self.settings, step, probe, || {
+            Arc::clone(self).free_pod(may_be_held)
+        });
         // After an error, that step has its own turn.
         let Ok(Some((step, probe))) = Arc::clone(self).work(restart::beside).await else {
             return vec![first.await];
         };
         tracing::info!(%step, "new files for what reads them at its start");
         // One restart of the kubelet frees both pods.
-        match tokio::join!(first, wait(step, probe, || ready(()))) {
+        match tokio::join!(first, wait(&self.settings, step, probe, || ready(()))) {
             (Ok(()), second) => vec![Ok(()), second],
             (failed, _) => vec![failed],
         }
@@ -76,7 +83,7 @@ impl Agent {
         let stopped = Arc::clone(self).work(restart::bring_back_api_server);
         if let Ok(Some((step, probe))) = stopped.await {
             // If it does not answer, the change may be what repairs it.
-            let _ = wait(step, probe, || ready(())).await;
+            let _ = wait(&self.settings, step, probe, || ready(())).await;
             sleep(HEARD).await;
         }
     }
@@ -103,15 +110,64 @@ impl Agent {
 
 /// Carries out what is left of a step, and waits until it has taken effect. `free` is as for [`gates::wait`].
 async fn wait<K: Future<Output = ()>>(
+    settings: &Settings,
     step: RestartStep,
     probe: Option<PodProbe>,
     free: impl Fn() -> K,
 ) -> Result<(), String> {
-    let of_host = step.clone();
-    let done = spawn_blocking(move || host::carry_out(&of_host)).await;
+    let (own, of_host) = (settings.clone(), step.clone());
+    let done = spawn_blocking(move || carry_out(&own, &of_host)).await;
     done.map_err(|error| error.to_string())??;
-    tokio::select! {
-        seen = gates::wait(&step, probe.as_ref(), free) => seen,
-        why = crash_loop::of_kubelet(&step) => Err(why),
+    let journal = Journal::read(&settings.state, &[]);
+    let restart = journal.restarting();
+    let on_host = restart.is_some_and(Restart::is_on_host);
+    let kubelet = restart.and_then(|restart| restart.kubelet.as_ref());
+    let seen = match (&step, &probe) {
+        _ if on_host && step == REBOOT_STEP => Ok(()),
+        // The old pod has ended with the old kubelet.
+        (RestartStep::Restart(pod), Some(probe))
+            if kubelet.is_some_and(KubeletChange::is_minor) =>
+        {
+            gates::wait_for_start(*pod, probe).await
+        }
+        _ => tokio::select! {
+            seen = gates::wait(&step, probe.as_ref(), free) => seen,
+            why = crash_loop::of_kubelet(&step) => Err(why),
+        },
+    };
+    let Err(why) = seen else {
+        return Ok(());
+    };
+    let settings = settings.clone();
+    let quoted = spawn_blocking(move || match step {
+        RestartStep::Kubelet { .. } => last_line::of_service("kubelet", &why),
+        RestartStep::Restart(pod) => last_line::of_pod(&settings, pod, on_host, &why),
+        _ => why,
+    });
+    Err(quoted.await.map_err(|error| error.to_string())?)
+}
+
+/// Carries out the part of a step that is no change of files.
+fn carry_out(settings: &Settings, step: &RestartStep) -> Result<(), String> {
+    let journal = Journal::read(&settings.state, &[]);
+    let restart = journal.restarting();
+    let goes_back = restart.is_some_and(|restart| restart.failed.is_some());
+    let end_pods = || {
+        static_pods::end()?;
+        alone(settings, restart::put_for_pods).map_err(|error| error.to_string())
+    };
+    match (step, restart.and_then(|restart| restart.host.as_ref())) {
+        (RestartStep::Fetch(version), _) => program::fetch(*version, host::ctr),
+        (RestartStep::Installed(version), _) => program::check_installed(*version),
+        (RestartStep::Kubelet { ends_pods }, _) => host::restart(*ends_pods, end_pods),
+        (_, Some(host)) if *step == WRITE_HOST_FILES => {
+            host.put(&settings.state, goes_back)?;
+            host.restart_services()
+        }
+        (_, Some(_)) if *step == REBOOT_STEP => reboot::reboot(settings),
+        (RestartStep::Restart(MachinePod::Etcd), Some(host)) if host.ends_etcd => {
+            static_pods::end_etcd()
+        }
+        _ => Ok(()),
     }
 }

@@ -112,5 +112,7 @@ fn no_machine_has_to_boot_for_what_its_agent_brings() {
     );
     assert_eq!(last("InPlace", argument.clone()), none);
     assert_eq!(last("OnBoot", argument), all);
-    assert_eq!(last("InPlace", file), all);
+    assert_eq!(last("InPlace", file), none);
+    let command = json!({"machineConfig": {"preCommands": ["uname"]}});
+    assert_eq!(last("InPlace", command), all);
 }

@@ -10,7 +10,7 @@ use kube::ResourceExt;
 
 use super::noticed::{Served, noticed};
 use super::pool::{headline, machines};
-use super::prediction::{Prediction, Sides, once_installed, with_reports};
+use super::prediction::{Prediction, Sides, once_installed, reboots, with_reports};
 use super::text::{Status, View, title};
 use crate::cli::manifest::Manifest;
 use crate::cli::{diff, objects};
@@ -40,6 +40,7 @@ pub(super) fn applied(
         object: ("NodePool", name.as_str()),
         certificates_dir: &pool.cluster.certificates_dir,
         rollout: &pool.rollout,
+        reboots: reboots(object, &old.node_pools, |of| of.spec.reboot()),
     };
     let predicted = pool.listed().map(|name| {
         let mut rows = object.status.iter().flat_map(|status| &status.machines);
@@ -52,6 +53,7 @@ pub(super) fn applied(
         .iter()
         .map(|(name, joined)| worker(name, joined.as_ref()));
     let group = MachineGroup::node_pool(pool, workers.collect());
+    let group = group.with_hosts(object.spec.machine_config.as_ref(), object.spec.reboot());
     let (mut boots, mut changes) = (matches!(pool.workers, Workers::Open { .. }), false);
     let mut rows = Vec::new();
     // A row says what its worker gets by a boot that nobody sees to, or without any restart.
@@ -252,6 +254,16 @@ mod tests {
         for (differs, says, code) in [
             (
                 json!({"machineConfig": files}),
+                "outdated: write /etc/motd\n",
+                1,
+            ),
+            (
+                json!({"rollout": {"reboot": {"after": "2027-01-01T00:00:00Z"}}}),
+                ": drain, reboot\n",
+                1,
+            ),
+            (
+                json!({"machineConfig": {"preCommands": ["uname"]}}),
                 "left out: choose Reprovision for",
                 2,
             ),

@@ -4,13 +4,16 @@
 
 use std::collections::BTreeSet;
 
+use jiff::Timestamp;
+use kube::ResourceExt;
+
 use crate::cli::machines::Rendered;
-use crate::crd::AgentStatus;
+use crate::crd::{AgentStatus, RolloutReboot, RolloutStrategy};
 use crate::domain::{NodeName, Rollout};
 use crate::machine::{
     Account, Impact, KnownRevisions, MachineSpec, Overwritten, ReportedFile, RestartStep, Wanted,
 };
-use crate::rollout::group::{GroupMachine, MachineGroup, NodeState};
+use crate::rollout::group::{GroupMachine, MachineGroup};
 
 /// The objects as they are, and as they would be.
 pub(super) struct Sides<'a> {
@@ -19,13 +22,25 @@ pub(super) struct Sides<'a> {
     pub object: (&'a str, &'a str),
     pub certificates_dir: &'a str,
     pub rollout: &'a Rollout,
+    /// See [`reboots`].
+    pub reboots: bool,
+}
+
+/// Whether all machines would reboot, because the `new` spec of an object has a later time for that.
+pub(super) fn reboots<K: ResourceExt>(
+    new: &K,
+    old: &[K],
+    reboot: fn(&K) -> Option<&RolloutReboot>,
+) -> bool {
+    let after = |object: &K| reboot(object)?.after.as_ref()?.parse::<Timestamp>().ok();
+    let old = old.iter().find(|old| old.name_any() == new.name_any());
+    after(new) > old.and_then(after)
 }
 
 /// A machine that is on both sides.
 pub(super) struct Prediction<'a> {
     before: &'a MachineSpec,
     after: &'a MachineSpec,
-    boot_revision: String,
     /// What its agent would report. Reloadable files do not count as lacking: the agent writes them before anything restarts.
     report: Result<Account, String>,
 }
@@ -55,7 +70,6 @@ impl<'a> Sides<'a> {
         Some(Prediction {
             before,
             after,
-            boot_revision: before.boot_revision(self.certificates_dir),
             report,
         })
     }
@@ -77,6 +91,7 @@ impl<'a> Sides<'a> {
             mode: 0,
             sha256: String::new(),
         }));
+        report.files.extend(before.notes(self.certificates_dir));
         report.edited = edited.to_vec();
         let edited = edited.iter();
         report.overwritable = edited
@@ -84,6 +99,9 @@ impl<'a> Sides<'a> {
             .collect();
         let mut account = wanted.compare(name, &report)?;
         account.lacking.clear();
+        if self.reboots && self.rollout.strategy == RolloutStrategy::InPlace {
+            account.expect_reboot();
+        }
         Ok(account)
     }
 }
@@ -100,10 +118,6 @@ impl Prediction<'_> {
                 before: None,
             },
             report: Some(&self.report),
-            node: machine.node.map(|node| NodeState {
-                boot_revision: Some(&self.boot_revision),
-                ..node
-            }),
             ..machine
         }
     }
@@ -111,7 +125,7 @@ impl Prediction<'_> {
     /// What the agent writes without any restart, in the words of a plan; `None` if there is nothing.
     pub fn reloaded(&self) -> Option<String> {
         let files = self.report.iter().flat_map(|account| &account.deviations);
-        let files = files.filter(|file| file.impact <= Impact::Reload);
+        let files = files.filter(|file| file.impact == Impact::Reload);
         let paths: Vec<String> = files.map(|file| file.path.clone()).collect();
         (!paths.is_empty()).then(|| RestartStep::Write(paths).to_string())
     }

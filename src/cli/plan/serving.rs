@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::noticed::{Served, noticed};
-use super::prediction::{Prediction, Sides, once_installed, with_reports};
+use super::prediction::{Prediction, Sides, once_installed, reboots, with_reports};
 use super::text::{Machines, View, next_kubelet, phase_in_words, title};
 use crate::cli::manifest::Manifest;
 use crate::cli::{diff, objects};
@@ -94,18 +94,20 @@ pub(super) fn control_plane(
     let mut stages = Vec::new();
     for release in iter::once(None).chain(found.versions.later.iter().map(Some)) {
         let after = alone(new, &name, release);
-        let object = after.control_planes.first();
-        let resolved = resolved(object.ok_or("the ControlPlane is missing")?, &after)?;
+        let staged = after.control_planes.first();
+        let resolved = resolved(staged.ok_or("the ControlPlane is missing")?, &after)?;
         let (spec, rollout) = (&resolved.control_plane, &resolved.rollout);
         let sides = Sides {
             rendered: &diff::sides(&before, &after)?,
             object: ("ControlPlane", name.as_str()),
             certificates_dir: &spec.certificates_dir,
             rollout,
+            reboots: reboots(object, &before.control_planes, |of| of.spec.reboot()),
         };
         let predicted = predict(&sides, [&spec.machines, &spec.spares], &rows);
         let machines = owner.machines(&predicted);
         let group = MachineGroup::control_plane(spec, rollout, resolved.versions.wanted, machines);
+        let group = group.with_hosts(object.spec.machine_config.as_ref(), object.spec.reboot());
         let stage = owner.stage(group, &predicted, &rows);
         stage.note_kubelets(&mut rows);
         stages.push(stage);
@@ -166,6 +168,7 @@ pub(super) fn etcd_cluster(
         object: ("EtcdCluster", name.as_str()),
         certificates_dir: &cluster.certificates_dir,
         rollout: &cluster.rollout,
+        reboots: reboots(object, &old.etcd_clusters, |of| of.spec.reboot()),
     };
     let predicted = predict(&sides, [&cluster.machines, &cluster.spares], &rows);
     let group = etcd_rollout::group_of(object, cluster, owner.machines(&predicted));

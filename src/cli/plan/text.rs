@@ -240,13 +240,16 @@ fn state(machine: &MachineStatus, status: &Machines<'_>) -> Option<String> {
 }
 
 /// Whether a machine is outdated: by what it runs or, if that is not known, by the plan. The
-/// kubelet's binary is checked separately, because no revision contains it.
+/// kubelet's binary and reboots are checked separately, because no revision contains them.
 fn is_outdated(machine: &MachineStatus, plan: Option<&RolloutPlan>) -> bool {
     let mut planned = plan.into_iter().flat_map(|plan| &plan.machines);
     let planned = planned.find(|planned| planned.name == machine.name);
     match &machine.running_revision {
         Some(running) if machine.revision.as_ref() == Some(running) => {
-            planned.is_some_and(|planned| lacks_kubelet(machine, planned))
+            planned.is_some_and(|planned| {
+                let mut steps = PlanStep::read(&planned.steps);
+                lacks_kubelet(machine, planned) || steps.any(|step| step == PlanStep::Reboot)
+            })
         }
         Some(_) => true,
         None => planned.is_some(),

@@ -26,6 +26,7 @@ use crate::crd::ControlPlane;
 use crate::domain::NodeName;
 use crate::machine::{LackingFile, MachineSpec};
 use crate::resolve::control_plane::Resolved;
+use crate::resolve::fields::user_files;
 
 /// Probes the machines, except right after the first publication of their configs: none can have booted yet, and the status
 /// should report the configs without delay.
@@ -166,6 +167,8 @@ async fn render(
 ) -> Result<Option<MachineSpec>, Error> {
     let mut observed = observe(Arc::clone(object), context).await?;
     let mut resolved = resolved.clone();
+    resolved.control_plane.files =
+        user_files(object.spec.machine_config.as_ref(), &observed.contents);
     let stored = ControlPlaneSecrets::new(&mut resolved, &mut observed)?;
     let render = || stored.machine(machine, context.clock.now());
     let desired = context.load.compute(&**object, render).await;

@@ -40,7 +40,7 @@ use crate::pki::secret_names::PkiSecret;
 use crate::pki::state::PkiState;
 use crate::pki::{Ca, secret_names, valid_until};
 use crate::resolve::etcd_cluster::{references, resolve};
-use crate::resolve::fields::ReferencedData;
+use crate::resolve::fields::{ReferencedData, user_files};
 
 /// The state of the machines and their Secrets.
 #[derive(Debug)]
@@ -255,7 +255,12 @@ pub async fn desired(
     context: &Context<'_>,
 ) -> Result<Option<MachineSpec>, Error> {
     let secrets = secrets(object, context).await?;
+    let contents = contents(object, references(&object.spec), context).await?;
     let render = || {
+        let cluster = &EtcdCluster {
+            files: user_files(object.spec.machine_config.as_ref(), &contents),
+            ..cluster.clone()
+        };
         let founding = ledger::founding(object)?;
         spec(cluster, &pki_state(cluster, &secrets), &founding, machine)
     };

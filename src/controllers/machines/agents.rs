@@ -6,7 +6,7 @@ use std::time::Duration;
 use kube::{Client, Resource};
 
 use super::MachineMemory;
-use super::events::events;
+use super::events::{Message, events};
 use super::status::has_other_time;
 use crate::bounds::Bound;
 use crate::controllers::context::Context;
@@ -15,7 +15,8 @@ use crate::controllers::error::Error;
 use crate::controllers::own_certificates::OWN_RENEWAL;
 use crate::domain::{AgentServer, HostPort, NodeName, untrusted};
 use crate::kube_ext::call::{CallError, within};
-use crate::machine::{Account, Change, MachineReport, Wanted};
+use crate::machine::host::HostReport;
+use crate::machine::{Account, MachineReport, Wanted};
 use crate::pki::inventory::{OperatorIdentity, agent_name};
 use crate::pki::{Authority, KeyPair};
 use crate::rollout::group::{GroupMachine, MachineGroup, Role};
@@ -67,16 +68,22 @@ impl AgentTrust {
         has_answered: bool,
         machine: &NodeName,
         wanted: &Wanted,
-        namespace: &str,
+        group: &MachineGroup<'_>,
         context: &Context,
     ) -> Result<Account, String> {
-        let request = http::Request::get("/v1/report").body(Vec::new());
-        let answer = self.call(agent, has_answered, request, namespace, context);
-        let report = MachineReport::from_json(&answer.await?)?;
-        Ok(Account {
-            has_other_time: has_other_time(&report, context.clock.now()),
+        let reboot = group.hosts.reboot;
+        let path = reboot.map_or("/v1/report", |_| "/v1/report?boot");
+        let request = http::Request::get(path).body(Vec::new());
+        let answer = self.call(agent, has_answered, request, group.namespace, context);
+        let (answer, now) = (answer.await?, context.clock.now());
+        let report = MachineReport::from_json(&answer)?;
+        let mut account = Account {
+            has_other_time: has_other_time(&report, now),
             ..wanted.compare(machine, &report)?
-        })
+        };
+        let host = HostReport::from_json(&answer);
+        wanted.compare_host(&mut account, (&report, host), reboot, now);
+        Ok(account)
     }
 
     /// Sends a machine new files, and publishes events that name them on the object that it belongs to.
@@ -86,17 +93,23 @@ impl AgentTrust {
     pub async fn send<K>(
         &self,
         agent: &AgentServer,
-        change: &Change,
+        message: &Message,
         object: &K,
         context: &Context,
     ) -> Result<(), String>
     where
         K: Resource<DynamicType = ()>,
     {
-        let request = http::Request::post("/v1/changes").body(change.to_json());
+        let (path, body) = match message {
+            Message::Change(change) => ("/v1/changes", serde_json::to_vec(change)),
+            Message::OnHost(change) => ("/v1/host-changes", serde_json::to_vec(change)),
+            Message::Rejoin(change) => ("/v1/rejoin", serde_json::to_vec(change)),
+            Message::Confirm(told) => ("/v1/confirmations", serde_json::to_vec(told)),
+        };
+        let request = http::Request::post(path).body(body.map_err(|error| error.to_string())?);
         let namespace = object.meta().namespace.as_deref().unwrap_or_default();
         self.call(agent, false, request, namespace, context).await?;
-        for event in events(change) {
+        for event in events(message) {
             context.events.publish(object, &event).await;
         }
         Ok(())

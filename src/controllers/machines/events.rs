@@ -1,17 +1,34 @@
-//! Events about the changes that agents have accepted. Pure.
+//! The messages that agents get, and the events about those that they have accepted. Pure.
 
 use crate::conditions::EventReason;
 use crate::kube_ext::events::EventSpec;
 use crate::machine::Change;
+use crate::machine::host::HostChange;
+use crate::machine::notes::Confirmation;
 
-/// What to tell people about a change.
-pub fn events(change: &Change) -> Vec<EventSpec> {
+/// What the operator sends to an agent.
+pub enum Message {
+    Change(Change),
+    OnHost(HostChange),
+    /// The files of the etcd member that waits for its machine.
+    Rejoin(Change),
+    Confirm(Confirmation),
+}
+
+/// What to tell people about a message.
+pub fn events(message: &Message) -> Vec<EventSpec> {
+    let (change, replaced) = match message {
+        Message::Change(change) => (change, replaced(change)),
+        Message::OnHost(change) => (&change.change, on_host(change)),
+        // The EtcdCluster tells how the member fares.
+        Message::Rejoin(_) | Message::Confirm(_) => return Vec::new(),
+    };
     if change.pauses_api_server {
         let name = &change.machine;
         let note = format!("the API server of {name} stops before its etcd member is removed");
         return vec![EventReason::ApiServerStopped.event(note)];
     }
-    let replaced = EventReason::FilesReplaced.event(replaced(change));
+    let replaced = EventReason::FilesReplaced.event(replaced);
     let overwritten = overwritten(change).map(|note| EventReason::EditsOverwritten.event(note));
     [replaced].into_iter().chain(overwritten).collect()
 }
@@ -23,12 +40,28 @@ fn replaced(change: &Change) -> String {
         (Some(_), None) => "and restarts static pods",
         (Some(_), Some(_)) => "and restarts its kubelet",
     };
+    let (name, news) = (&change.machine, news(change).join(", "));
+    format!("{name} has new files, {how}: {news}")
+}
+
+/// The same for a change on the host.
+fn on_host(HostChange { change, work, .. }: &HostChange) -> String {
+    let removed = work.removed.iter().map(|path| format!("no more {path}"));
+    let all = work.written.iter().cloned().chain(removed);
+    let all: Vec<String> = all.chain(news(change)).collect();
+    let (name, all) = (&change.machine, all.join(", "));
+    match (work.reboots, all.is_empty()) {
+        (true, true) => format!("{name} reboots"),
+        (true, false) => format!("{name} has new files, and reboots: {all}"),
+        (false, _) => format!("{name} has new files, and restarts what reads them: {all}"),
+    }
+}
+
+fn news(change: &Change) -> Vec<String> {
     let kubelets = change.kubelet.iter();
     let new = kubelets.filter(|kubelet| kubelet.from != kubelet.to);
     let programs = new.map(|kubelet| format!("kubelet {}", kubelet.to));
-    let news: Vec<String> = change.files.keys().cloned().chain(programs).collect();
-    let (name, news) = (&change.machine, news.join(", "));
-    format!("{name} has new files, {how}: {news}")
+    change.files.keys().cloned().chain(programs).collect()
 }
 
 /// Describes the edited files that were overwritten on a machine; `None` if there were none.

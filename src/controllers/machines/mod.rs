@@ -111,6 +111,12 @@ impl<K: Resource<DynamicType = ()> + Sync> Driver<'_, K> {
         permit: &mut Permit,
     ) -> Result<Rolled<P::Decision>, Error> {
         let clock = &self.context.clock;
+        let upkeep: Vec<Action> = group.machines.iter().filter_map(Action::upkeep).collect();
+        for (machine, done) in Box::pin(self.take(group, &upkeep, source, permit)).await? {
+            if let Err(why) = done {
+                tracing::warn!(machine = machine.as_str(), why, "an agent refuses upkeep");
+            }
+        }
         let (mut decision, actions) = policy.decide();
         for (machine, done) in self.take(group, &actions, source, permit).await? {
             P::note(&mut decision, machine.as_str(), done, clock.steady());

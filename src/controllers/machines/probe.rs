@@ -87,10 +87,8 @@ impl<K: Resource<DynamicType = ()> + Sync> Driver<'_, K> {
             let has_answered = !is_changing && last.is_some_and(Result::is_ok);
             calls.push(async move {
                 let report = async {
-                    let (agent, namespace) = (server(group, machine)?, group.namespace);
-                    let context = self.context;
-                    let asked =
-                        trust.account(&agent, has_answered, name, wanted, namespace, context);
+                    let (agent, context) = (server(group, machine)?, self.context);
+                    let asked = trust.account(&agent, has_answered, name, wanted, group, context);
                     asked.await
                 };
                 (name.clone(), as_kept(machine, report.await))
@@ -231,8 +229,9 @@ pub fn shortened(report: Result<Account, String>) -> Result<Account, String> {
     // The first foreign file says enough.
     let mut foreign = 0;
     account.deviations.retain(|file| {
-        foreign += usize::from(file.kind == DeviationKind::Foreign);
-        file.kind != DeviationKind::Foreign || foreign == 1
+        let is_foreign = file.kind == DeviationKind::Foreign && file.is_edited;
+        foreign += usize::from(is_foreign);
+        !is_foreign || foreign == 1
     });
     let lacking = [
         &mut account.lacking,

@@ -228,7 +228,11 @@ fn without_room(agents: &Accounts) -> Vec<Cause> {
 
 /// Whether a machine has yet to restart something with new files.
 fn is_due(account: &Account) -> bool {
-    !account.restarting.is_empty() || !account.of_kubelet.is_empty()
+    let work = account.host_work();
+    !account.restarting.is_empty()
+        || !account.of_kubelet.is_empty()
+        || work.has_files()
+        || work.reboots
 }
 
 /// The status of a machine's agent, for its row. `before` is the current one. Only a silent agent has `lastSeen`,

@@ -4,6 +4,7 @@ use jiff::Timestamp;
 use kube::{Client, Resource};
 
 use super::agents::server;
+use super::events::Message;
 use super::{Driver, Source};
 use crate::controllers::error::{Error, Stop};
 use crate::controllers::fair_limit::Permit;
@@ -11,8 +12,10 @@ use crate::controllers::machine_secrets::{self, release_machine};
 use crate::controllers::node_steps::until_deadline;
 use crate::domain::NodeName;
 use crate::kube_ext::call::CallError;
-use crate::machine::{Change, KubeletChange};
-use crate::rollout::group::{GroupMachine, MachineGroup};
+use crate::machine::host::HostChange;
+use crate::machine::notes::Confirmation;
+use crate::machine::{Change, ETCD_GUARD, KubeletChange, LackingFile, MachinePod};
+use crate::rollout::group::{GroupMachine, MachineGroup, Visit};
 use crate::rollout::{Act, Drain};
 use crate::workload::{self, Drained};
 
@@ -34,6 +37,10 @@ pub enum Step {
     RestartKubelet { change: String },
     /// Have its API server stop for a while.
     PauseApiServer { change: String },
+    /// Tell its agent what it has booted with, and which edits are right.
+    Confirm,
+    /// Send the files of the etcd member that waits for it, although it still has the data of a removed one.
+    Rejoin,
 }
 
 /// A step, and the machine that it is for.
@@ -43,6 +50,18 @@ pub struct Action {
 }
 
 impl Action {
+    /// The step that a machine needs whatever its policy says, if any.
+    pub(super) fn upkeep(machine: &GroupMachine<'_>) -> Option<Self> {
+        let account = machine.account()?;
+        let step = match machine.member.is_some_and(|member| member.awaits_old_disk) {
+            // Its certificates may have expired meanwhile.
+            true if !account.lacking.is_empty() => Step::Reload,
+            true if !account.has_earlier_agent() => Step::Rejoin,
+            _ => confirmation(machine).map(|_| Step::Confirm)?,
+        };
+        Some(Self::new(machine.name.as_str(), step))
+    }
+
     pub fn new(machine: &str, step: Step) -> Self {
         let machine = machine.to_owned();
         Self { machine, step }
@@ -53,7 +72,7 @@ impl Action {
 type Done = Result<(), String>;
 
 /// What a step sends to the agent of its machine. `None`: nothing.
-type Prepared = Result<Option<Change>, Stop<String>>;
+type Prepared = Result<Option<Message>, Stop<String>>;
 
 impl<K: Resource<DynamicType = ()> + Sync> Driver<'_, K> {
     /// Takes steps for machines side by side, and returns their results. A mark has none. Nor has a step that had nothing to
@@ -131,7 +150,7 @@ impl<K: Resource<DynamicType = ()> + Sync> Driver<'_, K> {
         Ok(match (step, prepared) {
             (_, Err(Stop::Failed(error))) => return Err(error),
             (_, Err(Stop::At(why))) => Some(Err(why)),
-            (_, Ok(Some(change))) => Some(self.send(group, machine, &change).await),
+            (_, Ok(Some(message))) => Some(self.send(group, machine, &message).await),
             (Step::Drain { .. } | Step::Uncordon | Step::TakeOut { .. }, Ok(None)) => {
                 let done = async {
                     let (client, now) = (source.workload()?, self.context.clock.steady());
@@ -148,13 +167,13 @@ impl<K: Resource<DynamicType = ()> + Sync> Driver<'_, K> {
         &self,
         group: &MachineGroup<'_>,
         machine: &GroupMachine<'_>,
-        change: &Change,
+        message: &Message,
     ) -> Done {
         let (agent, trust) = (
             server(group, machine)?,
             self.trust.ok_or("it has no agent")?,
         );
-        trust.send(&agent, change, self.object, self.context).await
+        trust.send(&agent, message, self.object, self.context).await
     }
 }
 
@@ -168,32 +187,65 @@ async fn prepare(
     let Some(account) = machine.account() else {
         return Ok(None);
     };
-    let (lacking, restart, kubelet) = match step {
+    let (name, [first, second]) = (machine.name.as_str(), group.visits(machine));
+    let of_member = [ETCD_GUARD.to_owned(), MachinePod::Etcd.manifest()].map(|path| LackingFile {
+        path,
+        from: None,
+        overwrites: None,
+    });
+    let only = |files| Visit {
+        of_pods: files,
+        ..Visit::default()
+    };
+    let (visit, restart) = match step {
         Step::Mark(_) | Step::Drain { .. } | Step::Uncordon | Step::TakeOut { .. } => {
             return Ok(None);
         }
         Step::PauseApiServer { change } => {
-            return Ok(Some(Change::pause(machine.name.as_str(), change.clone())));
+            return Ok(Some(Message::Change(Change::pause(name, change.clone()))));
         }
-        Step::Reload => (&account.lacking, None, None),
-        Step::RestartPods { change } => (&account.restarting, Some(change), None),
-        Step::RestartKubelet { change } => match group.kubelet_change(machine) {
-            None => return Ok(None),
-            kubelet => (&account.of_kubelet, Some(change), kubelet),
-        },
+        Step::Confirm => return Ok(confirmation(machine).map(Message::Confirm)),
+        Step::Reload => (only(&account.lacking), None),
+        Step::Rejoin => (only(&of_member), None),
+        Step::RestartPods { change } => (first, Some(change)),
+        Step::RestartKubelet { .. } if second.kubelet.is_none() && !second.is_on_host() => {
+            return Ok(None);
+        }
+        Step::RestartKubelet { change } => (second, Some(change)),
     };
-    let Some(desired) = source.render(machine.name, lacking).await? else {
+    let lacking = visit.files();
+    let Some(desired) = source.render(machine.name, &lacking).await? else {
         return Ok(None);
     };
     let change = Change {
         restart: restart.cloned(),
-        kubelet,
-        ..Change::new(machine.name.as_str(), lacking, &desired)
+        kubelet: visit.kubelet.clone(),
+        ..Change::new(name, &lacking, &desired)
     };
+    if visit.is_on_host() {
+        let change = machine
+            .desired
+            .and_then(|wanted| HostChange::new(change, visit.work, &desired, wanted));
+        return Ok(change.map(Message::OnHost));
+    }
     // The spec may have changed since the report, so that none of these files is wanted any more.
     let has_program = |kubelet: &&KubeletChange| kubelet.from != kubelet.to;
     let is_empty = change.files.is_empty() && change.kubelet.as_ref().filter(has_program).is_none();
-    Ok((!is_empty).then_some(change))
+    Ok(match step {
+        _ if is_empty => None,
+        Step::Rejoin => Some(Message::Rejoin(change)),
+        _ => Some(Message::Change(change)),
+    })
+}
+
+/// What the agent of a machine has yet to be told. Before the machine has joined, an earlier installation may answer.
+fn confirmation(machine: &GroupMachine<'_>) -> Option<Confirmation> {
+    let is_there = machine.has_joined() && machine.member.is_none_or(|member| member.has_started);
+    let (desired, account) = machine
+        .desired
+        .zip(machine.account())
+        .filter(|_| is_there)?;
+    desired.confirmation(machine.name.as_str(), account, machine.has_booted_so())
 }
 
 /// Takes a step for a machine's Node. Returns what is left to do, for people.

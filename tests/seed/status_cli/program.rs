@@ -53,6 +53,7 @@ fn the_program_reads_a_real_api_server() -> Result<()> {
         "explain",
         "certs",
         "renew",
+        "reboot",
         "join-command",
     ] {
         let (_, _, error) = seedbed(&seed, command, &["prod"])?;

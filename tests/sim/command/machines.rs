@@ -84,6 +84,7 @@ fn power_and_disk(world: &mut World, name: &str, what: &str) -> Result<(), Strin
         }
         "loses power" | "lose power" => machine(world, name)?.is_on = false,
         "comes back" | "come back" => machine(world, name)?.is_on = true,
+        "is patched" => agent(world, name)?.host.reboot_required = true,
         "is cut off" => machine(world, name)?.is_cut_off = true,
         "is reached again" => machine(world, name)?.is_cut_off = false,
         "is full" | "is emptied" => agent(world, name)?.disk_pressure = what == "is full",

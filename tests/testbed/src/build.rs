@@ -10,7 +10,7 @@ use super::{cache, progress};
 
 mod releases;
 
-pub use releases::{OLDER_RELEASES, kubeadm_of, of_release};
+pub use releases::{OLDER_RELEASES, kubeadm_of, kubelet_called, of_release};
 
 /// Binaries that are built from a Go module under `tests/testbed/go/`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]

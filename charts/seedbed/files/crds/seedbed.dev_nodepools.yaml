@@ -290,6 +290,21 @@ spec:
                           x-kubernetes-validations:
                           - message: permissions must be octal digits in quotes such as "0644"
                             rule: self.matches('^[0-7]{3,4}$')
+                        restart:
+                          description: "InPlace: what restarts when the file changes: kube-apiserver, kube-controller-manager, kube-scheduler, etcd, kubelet or\ncontainerd. `[]`: nothing. Default: the static pods that mount it, and containerd or the kubelet for their own settings."
+                          items:
+                            description: A program that reads a file when it starts.
+                            enum:
+                            - kube-apiserver
+                            - kube-controller-manager
+                            - kube-scheduler
+                            - etcd
+                            - kubelet
+                            - containerd
+                            type: string
+                          maxItems: 6
+                          type: array
+                          x-kubernetes-list-type: atomic
                       required:
                       - path
                       type: object
@@ -569,6 +584,18 @@ spec:
                     maximum: 512.0
                     minimum: 1.0
                     type: integer
+                  reboot:
+                    description: "InPlace: reboot workers, as many at a time as `maxUnavailable` allows, after a drain. Default: never."
+                    properties:
+                      after:
+                        description: Reboot machines that booted before this time, RFC 3339, once it has come. `seedbed reboot` sets it to now.
+                        format: date-time
+                        maxLength: 40
+                        type: string
+                      whenRequired:
+                        description: Reboot machines that have the file `/run/reboot-required`, as Debian and Ubuntu do after some updates. Default false.
+                        type: boolean
+                    type: object
                   strategy:
                     description: "OnBoot: a worker changes when it boots from its Secret again. InPlace: kubelets restart with new files, and in another\nrelease where `kubelet.source` is set, for which each worker needs an agent. Reprovision: Seedbed drains and releases\nworkers that run an older version or machine config, to be reimaged. The last two only for listed pools. Default\nOnBoot."
                     enum:

@@ -1,5 +1,6 @@
 //! A machine in a temporary folder. Its kubelet takes no time: a pod starts as soon as its manifest is there.
 
+mod agreed;
 mod booted;
 mod interrupted;
 mod kubelet;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
+use super::report::is_note;
 use super::revision::lasting_revision;
 use super::{
     AGENT_STATE_FOLDER, BOOT_REVISION, Deviation, DeviationKind, Impact, KUBELET_CONFIG,
@@ -22,7 +23,7 @@ const ONLY_A_BOOT: &str =
 /// What a machine should have, without the contents of files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Wanted {
-    /// The files that its agent sees. Machines share equal ones.
+    /// The files that its agent sees, and its notes about all others. Machines share equal ones.
     pub files: Vec<Arc<WantedFile>>,
     /// [`MachineSpec::boot_revision`], the hash of everything else. `None`: the file [`BOOT_REVISION`] has it.
     pub boot_revision: Option<String>,
@@ -139,17 +140,27 @@ impl Wanted {
         certificates_dir: &str,
         known: &mut BTreeSet<Arc<WantedFile>>,
     ) -> Self {
-        let kept_once = |file: WantedFile| {
+        let mut kept_once = |file: WantedFile| {
             let file = known.get(&file).map_or_else(|| Arc::new(file), Arc::clone);
             known.insert(Arc::clone(&file));
             file
         };
         let files = machine.seen_files(certificates_dir).into_iter();
-        let files: Vec<Arc<WantedFile>> = files.map(kept_once).collect();
+        let mut files: Vec<Arc<WantedFile>> = files.map(&mut kept_once).collect();
         let is_noted = machine.files.iter().any(|file| file.path == BOOT_REVISION);
         let boot_revision = (!is_noted).then(|| machine.boot_revision(certificates_dir));
+        // Without the notes, which say nothing that the files and the boot revision do not.
+        let lasting_revision = lasting_revision(&files, boot_revision.as_deref());
+        let notes = machine.notes(certificates_dir).into_iter();
+        let notes = notes.map(|note| WantedFile {
+            path: note.path,
+            mode: note.mode,
+            sha256: note.sha256,
+            impact: Impact::Nothing,
+        });
+        files.extend(notes.map(kept_once));
         Self {
-            lasting_revision: lasting_revision(&files, boot_revision.as_deref()),
+            lasting_revision,
             files,
             boot_revision,
             images: BTreeMap::new(),
@@ -165,6 +176,7 @@ impl Wanted {
         if report.machine != machine.as_str() {
             return Err(format!("its agent answers as {}", show(&report.machine)));
         }
+        let report = &*report.before_commands(&self.files);
         let deviations = report.deviations(&self.files);
         let overwriting = self
             .overwrites_edits
@@ -185,7 +197,7 @@ impl Wanted {
             .filter(|file| file.impact <= Impact::Reload);
         let kept_edit = reloaded.find(|file| file.is_edited && left.edited.contains(&file.path));
         let kept_edit = kept_edit.map(ToString::to_string);
-        Ok(Account {
+        let mut account = Account {
             release: report.release.clone(),
             has_other_time: false,
             deviations,
@@ -202,7 +214,9 @@ impl Wanted {
             cgroup_v1: report.cgroup_v1,
             disk_pressure: report.disk_pressure,
             installed_kubelet: report.installed_kubelet,
-        })
+        };
+        self.compare_notes(report, &mut account);
+        Ok(account)
     }
 }
 
@@ -215,7 +229,7 @@ impl Account {
     /// Whether the machine has the present version of every file that is reloaded.
     pub fn has_reloaded(&self) -> bool {
         let mut deviations = self.deviations.iter();
-        deviations.all(|file| file.impact > Impact::Reload)
+        deviations.all(|file| file.impact != Impact::Reload)
     }
 
     /// Whether nothing has to restart for the files that differ.
@@ -319,7 +333,8 @@ impl Account {
             let mut brought = self.restarting.iter().chain(&self.of_kubelet);
             brought.any(|brought| brought.path == file.path)
         };
-        let left = self.deviations.iter();
+        // Other commands hold nothing that is independent of them, and the process on the host brings the rest.
+        let left = self.deviations.iter().filter(|file| !is_note(&file.path));
         let left = left.filter(|file| file.impact > Impact::Reload && !is_brought(file));
         if let Some(edited) = left.clone().find(|file| file.is_edited) {
             return Some(Cause {

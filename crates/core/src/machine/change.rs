@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::deviation::{Deviation, DeviationKind, WantedFile, impact_on, is_manifest, is_same};
 use super::kubelet::{KUBELET_CLIENT, KUBELET_KUBECONFIG};
 use super::readers::{AGENT_MANIFEST, Pods, impact_of, is_credential};
-use super::report::{MachineReport, ReportedFile, lasting_sha256};
+use super::report::{MachineReport, ReportedFile, is_note, lasting_sha256};
 use super::{
     BOOTSTRAP_KUBECONFIG, FileContent, Impact, KUBELET_FILES, KubeletChange, MachinePod,
     MachineSpec, json,
@@ -204,7 +204,8 @@ impl MachineReport {
             now.is_some_and(|now| is_same(now, file))
         };
         let wanted = wanted.iter().map(Borrow::<WantedFile>::borrow);
-        wanted.filter(|file| !is_there(file)).collect()
+        let files = wanted.filter(|file| !is_note(&file.path));
+        files.filter(|file| !is_there(file)).collect()
     }
 
     fn by_path(&self) -> BTreeMap<&str, &ReportedFile> {
@@ -225,7 +226,7 @@ impl MachineReport {
         let edited: BTreeSet<&str> = self.edited.iter().map(|path| pair(path)).collect();
         let found = self.by_path();
         let wanted = wanted.iter().map(Borrow::<WantedFile>::borrow);
-        let ours = wanted.filter(|file| !edited.contains(pair(&file.path)));
+        let ours = wanted.filter(|file| !is_note(&file.path) && !edited.contains(pair(&file.path)));
         let differing = ours.filter_map(|file| {
             let now = found.get(file.path.as_str());
             let is_there = now.is_some_and(|now| is_same(now, file));

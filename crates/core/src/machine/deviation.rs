@@ -107,7 +107,7 @@ impl MachineSpec {
     }
 }
 
-fn is_seen(file: &NodeFile, folders: &[String]) -> bool {
+pub(super) fn is_seen(file: &NodeFile, folders: &[String]) -> bool {
     let mut folders = folders.iter();
     let is_below = |folder: &String| {
         let below = file.path.strip_prefix(folder.as_str());

@@ -6,7 +6,7 @@
 //! It does not know how a machine gets its files: `manifests` renders them, `machine_config` delivers them as user data, and
 //! any other way of delivery needs this module only. A new file gets its row in `readers`, or in `pod` if a single static pod
 //! reads it. `kubelet` lists the files that an agent can replace for a kubelet. `running` reads what manifests and a kubelet's
-//! configuration say about the processes that run from them.
+//! configuration say about the processes that run from them. `host` and `notes` are about files that may be anywhere, and reboots.
 
 mod account;
 mod change;
@@ -14,9 +14,13 @@ mod content;
 mod deviation;
 mod difference;
 mod file;
+#[doc(hidden)]
+pub mod host;
 mod impact;
 mod json;
 mod kubelet;
+#[doc(hidden)]
+pub mod notes;
 mod overwrites;
 mod pod;
 mod readers;
@@ -44,7 +48,7 @@ pub use kubelet::{
 };
 pub use overwrites::{Overwrites, Overwritten};
 pub use pod::{COMPONENT_KUBECONFIGS, MachinePod, STATIC_PODS};
-pub use readers::{AGENT_FOLDER, AGENT_MANIFEST, AGENT_STATE_FOLDER, SERVICES};
+pub use readers::{AGENT_FOLDER, AGENT_MANIFEST, AGENT_STATE_FOLDER, ETCD_GUARD, SERVICES};
 pub use report::{
     MIN_FREE_SPACE, MachineReport, ReportedFile, RestartProgress, lasting, seen_folders,
 };

@@ -16,6 +16,10 @@ pub const AGENT_FOLDER: &str = "/etc/seedbed/agent";
 /// Where the agent records which files it has replaced.
 pub const AGENT_STATE_FOLDER: &str = "/var/lib/seedbed/agent";
 
+/// The script that guards etcd's data.
+#[doc(hidden)]
+pub const ETCD_GUARD: &str = "/etc/seedbed/etcd-guard";
+
 /// Files that a service reads at start, in the order in which the services restart.
 pub const SERVICES: [(&str, &str); 3] = [
     (
@@ -133,7 +137,7 @@ fn other(path: &str, pods: Pods) -> Option<Impact> {
         "/etc/kubernetes/scheduler.conf" if pods.own_kubeconfigs.1 => Impact::Nothing,
         // The script runs at every start of the kubelet. An agent reads its certificates for each connection. The kubelet
         // restarts the agent for a new manifest, and nothing waits for that pod.
-        "/etc/seedbed/etcd-guard"
+        ETCD_GUARD
         | "/etc/seedbed/agent/ca.crt"
         | "/etc/seedbed/agent/tls.crt"
         | "/etc/seedbed/agent/tls.key"

@@ -99,6 +99,11 @@ pub struct ReportedFile {
     pub sha256: String,
 }
 
+/// Whether this is the path of one of the agent's [notes](super::notes), and of no file.
+pub(super) fn is_note(path: &str) -> bool {
+    path.starts_with("/etc/seedbed/notes/")
+}
+
 /// The folders that an agent sees, including everything below. `certificates_dir` is kubeadm's `certificatesDir`.
 pub fn seen_folders(certificates_dir: &str) -> Vec<String> {
     let mut folders = SEEN_FOLDERS.map(str::to_owned).to_vec();

@@ -71,9 +71,18 @@ pub fn restart_steps<'a>(
     paths: impl IntoIterator<Item = &'a str>,
     has_api_server: bool,
 ) -> Vec<RestartStep> {
+    steps_of_pods(paths, &[], has_api_server)
+}
+
+/// The same if these `readers` restart, too, whatever their manifests say.
+fn steps_of_pods<'a>(
+    paths: impl IntoIterator<Item = &'a str>,
+    readers: &[MachinePod],
+    has_api_server: bool,
+) -> Vec<RestartStep> {
     let mut written = Vec::new();
     // Whether a pod has a new manifest. The kubelet restarts it for nothing else.
-    let mut pods: BTreeMap<MachinePod, bool> = BTreeMap::new();
+    let mut pods: BTreeMap<MachinePod, bool> = readers.iter().map(|pod| (*pod, false)).collect();
     for path in paths {
         let Some(pod) = MachinePod::reading(path) else {
             continue;
@@ -94,7 +103,8 @@ pub fn restart_steps<'a>(
         pods.insert(MachinePod::ApiServer, true);
     }
     for (pod, is_new) in pods {
-        if !is_new {
+        // Only its guard takes the manifest of etcd away. The agent ends its process instead.
+        if !is_new && pod != MachinePod::Etcd {
             steps.push(RestartStep::Stop(pod));
         }
         steps.push(RestartStep::Restart(pod));
@@ -109,8 +119,18 @@ pub fn needed_steps<'a>(
     is_same: impl Fn(&str) -> bool,
     has_api_server: bool,
 ) -> Vec<RestartStep> {
+    steps_with_readers(paths, is_same, &[], has_api_server)
+}
+
+/// The same if these `readers` of host files restart, too.
+pub(super) fn steps_with_readers<'a>(
+    paths: impl IntoIterator<Item = &'a str>,
+    is_same: impl Fn(&str) -> bool,
+    readers: &[MachinePod],
+    has_api_server: bool,
+) -> Vec<RestartStep> {
     let (same, new): (Vec<&str>, Vec<&str>) = paths.into_iter().partition(|path| is_same(path));
-    let mut steps = restart_steps(new, has_api_server);
+    let mut steps = steps_of_pods(new, readers, has_api_server);
     // A pod that restarts anyway gets its manifest then.
     let restarts = |path: &str| {
         let mut steps = steps.iter();

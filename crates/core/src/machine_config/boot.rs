@@ -7,6 +7,7 @@
 //! Ignition disables the kubelet with a preset, and stops a machine whose files it cannot write.
 
 use super::{Contents, boot_drop_in, guard};
+use crate::machine::notes::FIRST_BOOT_SUMS;
 use crate::machine::{
     AGENT_MANIFEST, AGENT_STATE_FOLDER, BOOTSTRAP_KUBECONFIG, Folder, NodeFile, SERVICES,
 };
@@ -54,13 +55,13 @@ pub(super) fn boot(
     contents: &Contents,
     given: &[&NodeFile],
     copying: Option<String>,
-    drop_in: Option<&str>,
+    optional: Vec<Command>,
 ) -> Boot {
     let mut files: Vec<Command> = owners(contents).into_iter().collect();
     files.extend(special_modes(contents));
     files.extend(all_files_written(given));
     files.extend(copying.map(Command::Line));
-    files.extend(drop_in.map(write_drop_in));
+    files.extend(optional);
     let mut before_files = vec![hold_kubelet()];
     before_files.extend(remove_links(contents));
     Boot {
@@ -73,13 +74,30 @@ pub(super) fn boot(
 pub(super) fn script(
     contents: &Contents,
     copying: Option<String>,
-    drop_in: Option<&str>,
+    optional: Vec<Command>,
 ) -> Vec<Command> {
     let hidden = contents.machine.files.iter().filter_map(unhide);
     let files = hidden.chain(special_modes(contents));
     let files = files.chain(copying.map(Command::Line));
-    let files = files.chain(drop_in.map(write_drop_in)).collect();
+    let files = files.chain(optional).collect();
     run(contents, files, Some(program(["rm", "-f", HOLD_FILE])))
+}
+
+fn has_agent(contents: &Contents) -> bool {
+    let mut files = contents.machine.files.iter();
+    files.any(|file| file.path == AGENT_MANIFEST)
+}
+
+/// Steps that make a machine better, and that are left out where the size budget has no room for them.
+pub(super) fn optional(contents: &Contents) -> Vec<Command> {
+    let drop_in = contents.boot_drop_in.as_deref().map(write_drop_in);
+    // The agent starts after the commands, and could not tell what they have edited.
+    let sums = (has_agent(contents) && !contents.machine.pre_commands.is_empty()).then(|| {
+        Command::Line(format!(
+            "find /etc/kubernetes /var/lib/kubelet -maxdepth 3 -type f -exec sha256sum {{}} + >{FIRST_BOOT_SUMS} || true"
+        ))
+    });
+    drop_in.into_iter().chain(sums).collect()
 }
 
 fn write_drop_in(text: &str) -> Command {
@@ -149,9 +167,9 @@ fn run(contents: &Contents, first: Vec<Command>, release: Option<Command>) -> Ve
         ),
     ];
     run.extend(first);
+    let has_agent = has_agent(contents);
     user_commands(&mut run, "preCommands", &machine.pre_commands);
     // A disk that was kept may have the notes of an earlier installation's agent about the same paths.
-    let has_agent = machine.files.iter().any(|file| file.path == AGENT_MANIFEST);
     if has_agent {
         run.push(program(["rm", "-rf", AGENT_STATE_FOLDER]));
     }

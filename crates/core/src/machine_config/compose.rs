@@ -114,11 +114,15 @@ mod tests {
             let contents = machine_contents(&control_plane, machine, &founding, &cluster, &leaves);
             let contents = contents.unwrap();
             let hostname = contents.hostname.as_deref();
-            let text =
-                cloud_config::document(&[], hostname, &boot::boot(&contents, &[], None, None));
+            let text = cloud_config::document(
+                &[],
+                hostname,
+                &boot::boot(&contents, &[], None, Vec::new()),
+            );
             let keys = format!("#cloud-config\nhostname: \"{NAME}\"\nfqdn: \"{NAME}\"\n");
             assert_eq!(text.starts_with(&keys), is_set, "{text}");
-            let text = ignition::document(&[], hostname, &boot::script(&contents, None, None));
+            let text =
+                ignition::document(&[], hostname, &boot::script(&contents, None, Vec::new()));
             assert_eq!(text.contains("\"/etc/hostname\""), is_set, "{text}");
         }
     }

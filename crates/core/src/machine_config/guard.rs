@@ -4,10 +4,10 @@
 use std::sync::LazyLock;
 
 use crate::domain::{InitialCluster, InitialClusterState, Machine, shell_word};
-use crate::machine::{KUBELET_DROP_IN, NodeFile};
+use crate::machine::{ETCD_GUARD, KUBELET_DROP_IN, NodeFile};
 
 /// Path of the script.
-pub(super) const SCRIPT: &str = "/etc/seedbed/etcd-guard";
+pub(super) const SCRIPT: &str = ETCD_GUARD;
 const TEXT: &str = include_str!("etcd-guard.sh");
 
 /// Runs the script at every start and stop of the kubelet. There is no timeout, because the script may have to wait until

@@ -187,7 +187,7 @@ mod tests {
     #[test]
     fn a_kubelet_that_its_image_starts_waits_for_the_end_of_the_script() {
         let contents = Contents::new(Vec::new(), Additions::default()).unwrap();
-        let commands = boot::script(&contents, None, None);
+        let commands = boot::script(&contents, None, Vec::new());
         let config: Value = serde_json::from_str(&document(&[], None, &commands)).unwrap();
         let kubelet = &config["systemd"]["units"][0];
         let hold = &kubelet["dropins"][0];

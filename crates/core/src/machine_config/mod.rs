@@ -180,30 +180,31 @@ impl Contents {
 
     /// Renders the user data. Fails if it exceeds `size_budget_bytes` as stored.
     pub fn assemble(&self, size_budget_bytes: usize) -> Result<MachineConfig, MachineConfigError> {
-        let drop_in = self.boot_drop_in.as_deref();
-        match self.assemble_with(drop_in, size_budget_bytes) {
-            // A budget that was enough for releases without the drop-in must not stall a cluster.
-            Err(_) if drop_in.is_some() => self.assemble_with(None, size_budget_bytes),
+        let optional = boot::optional(self);
+        let has_any = !optional.is_empty();
+        match self.assemble_with(optional, size_budget_bytes) {
+            // A budget that was enough for releases without these steps must not stall a cluster.
+            Err(_) if has_any => self.assemble_with(Vec::new(), size_budget_bytes),
             assembled => assembled,
         }
     }
 
     fn assemble_with(
         &self,
-        drop_in: Option<&str>,
+        optional: Vec<boot::Command>,
         size_budget_bytes: usize,
     ) -> Result<MachineConfig, MachineConfigError> {
         let (files, hostname) = (&self.machine.files, self.hostname.as_deref());
         let (given, copying) = copies::split(files);
         let (format, stored) = match self.format {
             MachineConfigFormat::CloudConfig => {
-                let boot = boot::boot(self, &given, copying, drop_in);
+                let boot = boot::boot(self, &given, copying, optional);
                 let document = cloud_config::document(&given, hostname, &boot);
                 let stored = stored::cloud_config(document, size_budget_bytes);
                 (CLOUD_CONFIG_FORMAT, stored)
             }
             MachineConfigFormat::Ignition => {
-                let script = boot::script(self, copying, drop_in);
+                let script = boot::script(self, copying, optional);
                 let document = ignition::document(&given, hostname, &script);
                 let stored = ignition::store(document, size_budget_bytes);
                 (IGNITION_FORMAT, stored)

@@ -62,6 +62,7 @@ pub(crate) use mounted::{can_write, has_patched_container, member_sees, missing_
 pub(crate) use node_masks::node_mask_faults;
 pub(crate) use patches::canonical_quantity;
 pub use patches::{MERGE_KEYS, MergeKeys, patched_daemon_set, patched_deployment, strategic_merge};
+pub(crate) use place::LOCAL_MODE;
 pub use place::scheduler_folder;
 pub use pod::{merge_envs, normal_env};
 pub(crate) use ports::{control_plane_clash, etcd_machine_clash, worker_clash};

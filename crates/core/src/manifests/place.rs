@@ -9,7 +9,7 @@ use crate::pki::{Authority, KeyPair, Leaf};
 pub(super) const HEALTHCHECK_CLIENT: &str = "etcd/healthcheck-client";
 
 /// kubeadm's feature gate that connects a control plane's kubelets to the API server on their own machine.
-const LOCAL_MODE: &str = "ControlPlaneKubeletLocalMode";
+pub(crate) const LOCAL_MODE: &str = "ControlPlaneKubeletLocalMode";
 
 const SCHEDULER: &str = "scheduler";
 

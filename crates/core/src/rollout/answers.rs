@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::reload::{Attempts, Reloadable};
+use super::reload::{Attempts, Reloadable, awaits_first_agent};
 use super::served::{ServedCertificates, first_awaited};
 use crate::domain::NodeName;
 use crate::machine::{Account, Accounts};
@@ -78,6 +78,7 @@ impl MachineAnswers {
             is_behind: machine.has_booted
                 && lacks_files
                 && !is_taking
+                && !awaits_first_agent(name, &self.agents, &self.attempts, time)
                 && (!restarts || expires_soon),
             given: attempt.map(|attempt| attempt.at),
             serves: machine.serves,

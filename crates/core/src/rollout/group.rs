@@ -3,6 +3,7 @@
 //! The operator fills a [`MachineGroup`] from what it has observed, and `seedbed plan` from what it predicts. Everything that
 //! follows from a machine's state is derived here, once.
 
+mod host;
 mod machine;
 mod quorum;
 
@@ -10,13 +11,15 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
+pub use self::host::{Hosts, Visit};
 pub use self::machine::{ApiServerState, GroupMachine, MemberState, NodeState, Role};
 pub use self::quorum::Seed;
+use super::questions::short_hash;
 use super::workers::{self, Joined, Worker, WorkerNode};
-use super::{Closed, Drain, InPlace, Kind, Known, MachineAnswers, Reloadable};
+use super::{Closed, Edits, InPlace, Kind, Known, MachineAnswers, Reloadable};
 use crate::bounds::Bound;
-use crate::conditions::Reason;
-use crate::crd::WorkerRolloutStatus;
+use crate::conditions::{Cause, Reason};
+use crate::crd::{RolloutStrategy, WorkerRolloutStatus};
 use crate::domain::{
     Agent, ControlPlane, EtcdCluster, KubeVersion, KubeletSource, NodePool, Rollout,
 };
@@ -39,6 +42,7 @@ pub struct MachineGroup<'a> {
     pub machines: Vec<GroupMachine<'a>>,
     /// Why no machine may run what is published, if none may.
     pub fault: Option<String>,
+    pub hosts: Hosts<'a>,
     /// `None`: kubelets have no Node, and keep their version.
     kubelets: Option<Kubelets<'a>>,
     leaf_validity: Duration,
@@ -56,6 +60,9 @@ struct Kubelets<'a> {
 }
 
 const REPROVISION: &str = "choose Reprovision";
+
+const EARLIER_AGENT: &str =
+    "its agent is too old to reboot it; remove spec.agent.image, or set it to the operator's image";
 
 impl<'a> MachineGroup<'a> {
     /// The machines of a ControlPlane, which are on their way to the `wanted` version.
@@ -75,6 +82,7 @@ impl<'a> MachineGroup<'a> {
             drain_timeout: DRAIN_TIMEOUT,
             machines,
             fault: None,
+            hosts: Hosts::of_control_plane(spec),
             kubelets: Some(Kubelets {
                 source: spec.kubelet_source.as_ref(),
                 now: spec.version,
@@ -97,6 +105,7 @@ impl<'a> MachineGroup<'a> {
             drain_timeout: DRAIN_TIMEOUT,
             machines,
             fault: None,
+            hosts: Hosts::of_etcd(&spec.certificates_dir),
             kubelets: None,
             leaf_validity: spec.leaf_validity,
             instead: match size {
@@ -113,6 +122,7 @@ impl<'a> MachineGroup<'a> {
             namespace: &pool.namespace,
             name: &pool.name,
             drain_timeout: pool.drain_timeout,
+            hosts: Hosts::default(),
             ..Self::control_plane(&pool.cluster, &pool.rollout, pool.cluster.version, machines)
         }
     }
@@ -154,19 +164,35 @@ impl<'a> MachineGroup<'a> {
     /// Why that is unknown, for people.
     pub fn in_place(&self, machine: &GroupMachine<'_>) -> Result<InPlace, String> {
         let account = machine.reported()?;
-        let kubelet = self.kubelet_change(machine);
+        let [first, second] = self.visits(machine);
         let has_booted_so = machine.node.map(|_| machine.has_booted_so());
-        let (kind, kubelet) = (self.kind(), kubelet.as_ref());
-        let found = InPlace::of(kind, account, kubelet, has_booted_so, self.instead);
-        let drain = kubelet.filter(|_| machine.node.is_some());
-        let drain =
-            drain.and_then(|change| Drain::before(change, self.rollout.drain, machine.repels_pods));
-        let found = found.after(drain);
+        let (kind, kubelet) = (self.kind(), second.kubelet.as_ref());
+        let mut found = InPlace::of(kind, account, kubelet, has_booted_so, self.instead);
+        if first.is_on_host() || second.is_on_host() {
+            found.only_renews = false;
+            found.steps = self.host_steps(&first);
+        }
+        if second.is_on_host() {
+            found.kubelet = self.host_steps(&second);
+        }
+        let found = found.after(self.drain(machine, &second));
+        let is_done = found.steps.is_empty() && found.kubelet.is_empty();
+        let of_host = self.obstacle_on_host(account, is_done);
         Ok(InPlace {
             awaited_kubelet: self.awaited_kubelet(machine),
-            obstacle: self.fault.clone().or(found.obstacle),
+            obstacle: self.fault.clone().or(found.obstacle).or(of_host),
             ..found
         })
+    }
+
+    /// Why a machine cannot reboot, or what it still lacks once it `is_done` with everything that its agent can bring.
+    fn obstacle_on_host(&self, account: &Account, is_done: bool) -> Option<String> {
+        if account.has_earlier_agent() && account.host_work().reboots {
+            return Some(EARLIER_AGENT.to_owned());
+        }
+        let instead = self.instead;
+        let why = || format!("{instead} for preCommands and postCommands, which only a boot runs");
+        (is_done && account.lacks_commands()).then(why)
     }
 
     fn kind(&self) -> Kind {
@@ -201,7 +227,10 @@ impl<'a> MachineGroup<'a> {
 
     /// The facts for the policy `maxUnavailable`, as if no rollout had begun.
     pub fn worker_facts(&self, pool: &NodePool, now: Timestamp) -> workers::Facts {
-        let workers = self.machines.iter().map(|machine| worker(pool, machine));
+        let workers = self
+            .machines
+            .iter()
+            .map(|machine| self.worker(pool, machine));
         workers::Facts {
             namespace: self.namespace.to_owned(),
             name: self.name.to_owned(),
@@ -219,31 +248,54 @@ impl<'a> MachineGroup<'a> {
             watched: Duration::ZERO,
         }
     }
-}
 
-fn worker(pool: &NodePool, machine: &GroupMachine<'_>) -> Worker {
-    let account = machine.reported();
-    let joined = machine.node.map(|node| Joined {
-        runs: node.kubelet,
-        is_outdated: machine.lacks(pool.cluster.version),
-        is_imaged: node.is_imaged,
-        may_answer: account.is_err() && node.is_ready && machine.has_agent,
-    });
-    let lacks = joined.map(|joined| joined.lacks(pool, account.as_deref()));
-    let (change, edits, obstacle) = lacks.unwrap_or_default();
-    Worker {
-        name: machine.name.to_string(),
-        wanted: machine.revisions.published.map(str::to_owned),
-        node: machine.node.map(|node| WorkerNode {
-            is_ready: node.is_ready,
-            is_cordoned: node.is_cordoned,
-            registered: node.registered,
-        }),
-        release_requested: machine.release_requested,
-        change,
-        edits,
-        obstacle: obstacle.map(|why| why.shown(Bound::RowMessage.limit())),
-        failure: machine.account().map_or(Reason::Outdated, Account::failure),
-        last: account.map(|account| account.last_restart.clone()),
+    fn worker(&self, pool: &NodePool, machine: &GroupMachine<'_>) -> Worker {
+        let account = machine.reported();
+        let joined = machine.node.map(|node| Joined {
+            runs: node.kubelet,
+            is_outdated: machine.lacks(pool.cluster.version),
+            is_imaged: node.is_imaged,
+            may_answer: account.is_err() && node.is_ready && machine.has_agent,
+        });
+        let lacks = joined.map(|joined| joined.lacks(pool, account.as_deref()));
+        let (mut change, mut edits, mut obstacle) = lacks.unwrap_or_default();
+        let is_in_place =
+            self.rollout.strategy == RolloutStrategy::InPlace && machine.node.is_some();
+        if let Some(account) = machine.account().filter(|_| is_in_place) {
+            let [_, visit] = self.visits(machine);
+            if visit.is_on_host() {
+                obstacle = workers::obstacle_of_change(account, change.as_ref());
+                edits = Some(self.worker_steps(&visit));
+                change = change.or_else(|| Some(KubeletChange::of_files()));
+            }
+            let of_host = self.obstacle_on_host(account, change.is_none());
+            obstacle = obstacle.or(of_host.map(Cause::from));
+        }
+        Worker {
+            name: machine.name.to_string(),
+            wanted: machine.revisions.published.map(str::to_owned),
+            node: machine.node.map(|node| WorkerNode {
+                is_ready: node.is_ready,
+                is_cordoned: node.is_cordoned,
+                registered: node.registered,
+            }),
+            release_requested: machine.release_requested,
+            change,
+            edits,
+            obstacle: obstacle.map(|why| why.shown(Bound::RowMessage.limit())),
+            failure: machine.account().map_or(Reason::Outdated, Account::failure),
+            last: account.map(|account| account.last_restart.clone()),
+        }
+    }
+
+    /// All steps of a worker's visit on the host, one per line. Each request for a reboot makes another plan.
+    fn worker_steps(&self, visit: &Visit<'_>) -> Edits {
+        let edits = Edits::of(visit.of_kubelet).map(|edits| edits.hashes);
+        let reboot = self.hosts.reboot.filter(|_| visit.work.reboots);
+        let reboot = reboot.map(|reboot| short_hash(reboot.after.as_deref().unwrap_or_default()));
+        Edits {
+            step: self.host_steps(visit).join("\n"),
+            hashes: edits.into_iter().flatten().chain(reboot).collect(),
+        }
     }
 }

@@ -13,7 +13,7 @@ use crate::machine::{Account, KubeletChange, LackingFile, RestartStep, restart_s
 /// Files that were edited on a machine, and that restarts there overwrite.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Edits {
-    /// The step that overwrites them, for people.
+    /// The step that overwrites them, for people. For a worker whose host changes, all of its steps, one per line.
     pub step: String,
     /// One per file. It changes with the edit, and each time the file is overwritten.
     pub hashes: Vec<String>,

@@ -9,6 +9,7 @@ use super::questions::{
     recovered, short_hash, taken_back_before, unanswered, with_emergencies, with_risk,
 };
 use super::reimaged;
+use super::step::PlanStep;
 use super::window::{self, Outcome};
 use crate::crd::{
     PlannedMachine, RolloutPhase, RolloutPlan, RolloutStatus, RolloutStep, RolloutStrategy,
@@ -250,7 +251,7 @@ fn planned(
     }
 }
 
-/// The plan without machines that were already reimaged for it. Doing that twice is not approved.
+/// The plan without machines that were already reimaged for it, which is not approved twice, and without past reboots.
 fn left(facts: &Facts, plan: &RolloutPlan) -> RolloutPlan {
     let mut plan = plan.clone();
     if plan.strategy == Some(RolloutStrategy::Reprovision) {
@@ -259,6 +260,17 @@ fn left(facts: &Facts, plan: &RolloutPlan) -> RolloutPlan {
             let mut machines = facts.machines.iter();
             machines.any(|one| one.name == planned.name && is_left(one))
         });
+    }
+    // No revision tells whether a machine has rebooted, so the plan does.
+    let reboots = |steps: &[String]| PlanStep::read(steps).any(|step| step == PlanStep::Reboot);
+    for planned in plan.machines.iter_mut().filter(|one| reboots(&one.steps)) {
+        let machine = facts.machines.iter().find(|one| one.name == planned.name);
+        let found = machine.and_then(|machine| machine.in_place.as_ref().ok());
+        if found.is_some_and(|found| !reboots(&found.kubelet)) {
+            planned
+                .steps
+                .retain(|step| *step != PlanStep::Reboot.to_string());
+        }
     }
     plan
 }

@@ -4,8 +4,9 @@
 use std::fmt;
 
 use super::drain::Drain;
-use crate::crd::RolloutClass;
-use crate::domain::KubeVersion;
+use crate::crd::{FileReader, RolloutClass};
+use crate::domain::{KubeVersion, untrusted};
+use crate::machine::host::HostWork;
 use crate::machine::{Impact, MachinePod, RestartStep};
 
 /// A step of a machine.
@@ -19,9 +20,34 @@ pub enum PlanStep {
     Agent(RestartStep),
     /// Boot it from new user data.
     Reimage,
+    /// Remove these host files.
+    Remove(Vec<String>),
+    /// Restart containerd, whose containers keep running.
+    Containerd,
+    /// Reboot it.
+    Reboot,
 }
 
+/// Most characters of the paths that a step names. The status has room for 1,024.
+const PATHS: usize = 900;
+
 impl PlanStep {
+    /// The steps that change the host files of this `work`.
+    pub(super) fn of_host_files(work: &HostWork) -> impl Iterator<Item = Self> {
+        let named = |paths: &[String]| {
+            let named = untrusted(&paths.join(", "), PATHS);
+            (!paths.is_empty()).then(|| named.split(", ").map(str::to_owned).collect())
+        };
+        let written = named(&work.written).map(RestartStep::Write);
+        let restarts = work.readers.contains(&FileReader::Containerd);
+        let steps = [
+            written.map(Self::Agent),
+            named(&work.removed).map(Self::Remove),
+            restarts.then_some(Self::Containerd),
+        ];
+        steps.into_iter().flatten()
+    }
+
     /// The steps of a stored plan. Leaves out those of a later release, which this one does not know.
     pub fn read<'a>(stored: impl IntoIterator<Item = &'a String>) -> impl Iterator<Item = Self> {
         stored.into_iter().filter_map(|text| Self::parse(text))
@@ -48,6 +74,9 @@ impl PlanStep {
             Self::Drain(Drain::Evict),
             Self::Overwrite(paths()),
             Self::Reimage,
+            Self::Remove(paths()),
+            Self::Containerd,
+            Self::Reboot,
         ];
         // Comparing with what each candidate writes keeps the words in one place.
         let mut candidates = agent.into_iter().flatten().map(Self::Agent).chain(others);
@@ -57,7 +86,9 @@ impl PlanStep {
     /// What the step interrupts. `None`: nothing.
     pub fn class(&self) -> Option<RolloutClass> {
         let step = match self {
-            Self::Drain(_) | Self::Overwrite(_) => return None,
+            Self::Drain(_) | Self::Overwrite(_) | Self::Remove(_) => return None,
+            Self::Containerd => return Some(RolloutClass::Kubelet),
+            Self::Reboot => return Some(RolloutClass::AllPods),
             Self::Reimage => return Some(RolloutClass::Machine),
             Self::Agent(step) => step,
         };
@@ -99,6 +130,9 @@ impl fmt::Display for PlanStep {
             Self::Overwrite(paths) => write!(f, "overwrite {}", paths.join(", ")),
             Self::Agent(step) => step.fmt(f),
             Self::Reimage => Impact::Machine.fmt(f),
+            Self::Remove(paths) => write!(f, "remove {}", paths.join(", ")),
+            Self::Containerd => f.write_str("restart containerd"),
+            Self::Reboot => f.write_str("reboot"),
         }
     }
 }

@@ -13,6 +13,7 @@ mod plan;
 use jiff::Timestamp;
 
 pub use self::change::Joined;
+pub(super) use self::change::obstacle_of_change;
 use self::facts::target;
 pub use self::facts::{Facts, Worker, WorkerNode};
 pub use self::outcome::progress;
@@ -206,7 +207,7 @@ fn begin(facts: &Facts, plan: WorkerPlan, mut changing: Vec<ChangingWorker>) -> 
 /// The record of a worker that begins.
 fn entry(facts: &Facts, worker: &Worker) -> ChangingWorker {
     let change = worker.change.as_ref();
-    let is_drained = change.is_some_and(|change| facts.drains(change));
+    let is_drained = change.is_some_and(|change| facts.drains(worker, change));
     ChangingWorker {
         name: worker.name.clone(),
         step: match is_drained {

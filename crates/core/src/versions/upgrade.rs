@@ -78,12 +78,12 @@ pub fn version_now(
 }
 
 /// The remaining steps until all machines run `wanted`, in order. The first is `published` if a machine does not run that
-/// yet. `in_place`: agents restore the old manifests of static pods that do not start.
+/// yet. The steps are the same whether or not machines change in place.
 pub fn upgrade_steps(
     published: &UpgradeStep,
     oldest: Oldest,
     wanted: KubeVersion,
-    in_place: bool,
+    _in_place: bool,
 ) -> Vec<UpgradeStep> {
     let mut steps = Vec::new();
     let mut at = published.clone();
@@ -94,7 +94,7 @@ pub fn upgrade_steps(
         steps.push(at.clone());
     }
     while at.version.minor < wanted.minor
-        && let Some(next) = next(&at, etcd, wanted, in_place)
+        && let Some(next) = next(&at, etcd, wanted)
     {
         etcd = next.etcd_release();
         steps.push(next.clone());
@@ -108,7 +108,9 @@ pub fn upgrade_steps(
 /// next one would leave it too far behind.
 pub fn kubelet_version(runs: KubeVersion, now: KubeVersion, wanted: KubeVersion) -> KubeVersion {
     let is_on_the_way = now.minor < wanted.minor;
-    match is_on_the_way && now.minor < runs.minor.saturating_add(KUBELETS_BEHIND) {
+    // A kubelet is ahead if its machine had the next release before somebody took that back.
+    let may_stay = runs.minor..runs.minor.saturating_add(KUBELETS_BEHIND);
+    match is_on_the_way && may_stay.contains(&now.minor) {
         true => runs,
         false => now,
     }
@@ -129,12 +131,7 @@ impl UpgradeStep {
 }
 
 /// The step after `at`, once all machines run that, with members of release `etcd`.
-fn next(
-    at: &UpgradeStep,
-    etcd: Option<(u32, u32)>,
-    wanted: KubeVersion,
-    in_place: bool,
-) -> Option<UpgradeStep> {
+fn next(at: &UpgradeStep, etcd: Option<(u32, u32)>, wanted: KubeVersion) -> Option<UpgradeStep> {
     let minor = at.version.minor + 1;
     let version = match minor == wanted.minor {
         true => wanted,
@@ -153,11 +150,6 @@ fn next(
         let before = etcd_before_next_minor(runs.0);
         if let Some(before) = before.filter(|before| etcd_release(before) > Some(runs)) {
             return with_etcd(at.version, before);
-        }
-        // A step for etcd alone. Once all members run the new minor, none can go back, so an API server that goes back to
-        // its old manifest must not take its member along.
-        if in_place {
-            return with_etcd(at.version, tag);
         }
     }
     // If another minor follows, members get the patch release that it requires now, which saves them a change of its own.

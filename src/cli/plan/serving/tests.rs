@@ -77,6 +77,16 @@ fn what_needs_no_restart_what_needs_a_boot_and_who_is_asked_is_told() {
         ),
         (
             json!({"machineConfig": files}),
+            "cp-2  outdated: write /etc/motd\n",
+            1,
+        ),
+        (
+            json!({"rollout": {"reboot": {"after": "2027-01-01T00:00:00Z"}}}),
+            ": cordon, stop kube-apiserver, reboot, restart kube-apiserver\n",
+            1,
+        ),
+        (
+            json!({"machineConfig": {"preCommands": ["uname"]}}),
             "\ncp-1: choose Reprovision for ",
             2,
         ),
@@ -97,7 +107,7 @@ fn what_needs_no_restart_what_needs_a_boot_and_who_is_asked_is_told() {
     }
 }
 
-/// etcd changes first, and kubelets last. docs/upgrades.md shows this.
+/// etcd gets its patch release first. docs/upgrades.md shows this.
 #[test]
 fn an_upgrade_is_told_by_its_first_release_and_by_all_that_clients_notice() {
     let (text, code) = three_machines("v1.36.8", &json!({"version": minimal::VERSION}));

@@ -90,6 +90,11 @@ pub fn done(
             if let Some(id) = &operation.member_id {
                 remove(ledger, id);
             }
+            let mut joins = ledger.joins.iter_mut();
+            let join = joins.find(|join| Some(&join.machine) == operation.machine.as_ref());
+            if let Some(join) = join.filter(|_| operation.automatic == Some(true)) {
+                join.rejoins = Some(true);
+            }
         }
         _ => {}
     }
@@ -133,8 +138,13 @@ pub fn remove(ledger: &mut Ledger, id: &str) {
         } else {
             before.map_or(0, |join| join.attempts) + 1
         };
+        let rejoins = before.and_then(|join| join.rejoins.filter(|_| !slot.started));
         ledger.joins.retain(|join| join.machine != machine);
-        ledger.joins.push(Join { machine, attempts });
+        ledger.joins.push(Join {
+            machine,
+            attempts,
+            rejoins,
+        });
         ledger
             .slots
             .retain(|slot| slot.member_id.as_deref() != Some(id));

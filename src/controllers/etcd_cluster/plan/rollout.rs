@@ -110,13 +110,13 @@ pub fn group<'a>(
 
 /// The group of these machines of a cluster.
 pub fn group_of<'a>(
-    object: &crd::EtcdCluster,
+    object: &'a crd::EtcdCluster,
     cluster: &'a EtcdCluster,
     machines: Vec<GroupMachine<'a>>,
 ) -> MachineGroup<'a> {
     let mut group = MachineGroup::etcd_cluster(cluster, object.spec.size, machines);
     group.fault = unreachable_release(object, cluster);
-    group
+    group.with_hosts(object.spec.machine_config.as_ref(), object.spec.reboot())
 }
 
 /// The policy for the machines of a cluster. `marks` are those on their machine configs.

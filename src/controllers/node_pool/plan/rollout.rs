@@ -109,7 +109,9 @@ pub fn group<'a>(published: &Published<'a>) -> MachineGroup<'a> {
             ..published.machine(name, node)
         }
     });
+    let spec = &published.facts.observed.object.spec;
     MachineGroup::node_pool(pool, machines.collect())
+        .with_hosts(spec.machine_config.as_ref(), spec.reboot())
 }
 
 /// The policy for the workers. `steady` is the time by a clock that never jumps, and `watched` how long this operator has

@@ -92,7 +92,7 @@ fn control_plane() -> Value {
         "paused": false,
         "profile": "Standard",
         "rollout": {
-            "strategy": "Reprovision", "approval": "Manual", "drain": "Minor", "driftPolicy": "Overwrite",
+            "strategy": "Reprovision", "approval": "Manual", "drain": "Minor", "driftPolicy": "Overwrite", "reboot": reboot(),
             "windows": windows(),
         },
         "scheduler": component("kube-scheduler"),
@@ -112,7 +112,7 @@ fn etcd_cluster() -> Value {
         "patches": patches(),
         "paused": false,
         "rollout": {
-            "strategy": "InPlace", "approval": "Manual", "driftPolicy": "Overwrite", "windows": windows(),
+            "strategy": "InPlace", "approval": "Manual", "driftPolicy": "Overwrite", "reboot": reboot(), "windows": windows(),
         },
     });
     json_patch::merge(&mut spec, &more);
@@ -135,7 +135,7 @@ fn node_pool() -> Value {
         "paused": false,
         "replicas": 1,
         "rollout": {
-            "approval": "Manual", "drain": "Minor", "driftPolicy": "Overwrite", "maxUnavailable": 1,
+            "approval": "Manual", "drain": "Minor", "driftPolicy": "Overwrite", "reboot": reboot(), "maxUnavailable": 1,
             "strategy": "InPlace", "windows": windows(),
         },
         "serverTLSBootstrap": true,
@@ -249,7 +249,7 @@ fn patches() -> Value {
 
 fn machine_config() -> Value {
     json!({
-        "files": [{"path": "/etc/a", "permissions": "0644", "owner": "root:root", "content": "a"}],
+        "files": [{"path": "/etc/a", "permissions": "0644", "owner": "root:root", "content": "a", "restart": ["kubelet"]}],
         "format": "CloudConfig",
         "osPreparation": true,
         "postCommands": ["true"],
@@ -264,4 +264,8 @@ fn references() -> Value {
         {"path": "/etc/b", "contentFrom": {"secretKeyRef": key}},
         {"path": "/etc/c", "contentFrom": {"configMapKeyRef": key}},
     ]})
+}
+
+fn reboot() -> Value {
+    json!({"after": "2027-01-01T00:00:00Z", "whenRequired": true})
 }

@@ -34,6 +34,21 @@ pub fn kubeadm_of(version: &str) -> Result<PathBuf> {
     build(&folder, version, "kubeadm-alone", package)
 }
 
+/// The path of the testbed's own kubelet, linked to call itself another release. That takes a minute, not a quarter of an hour.
+pub fn kubelet_called(version: &str) -> Result<PathBuf> {
+    let (folder, kubelet) = (folder_of(version)?, Component::Kubelet);
+    let _lock = cache::lock(&folder.join("lock"), &format!("link kubelet {version}"))?;
+    let built = folder.join(format!("kubelet-of-{}", kubelet.version()?));
+    if !built.exists() {
+        let fresh = folder.join("new");
+        let mut go = go_build(&kubelet.source(), &kubelet.linker_flags(version)?, &fresh);
+        go.args(kubelet.binaries().iter().map(|(_, package)| package));
+        progress::run("link a kubelet", &go, &folder.join("build.log"))?;
+        std::fs::rename(&fresh, &built)?;
+    }
+    Ok(built)
+}
+
 fn folder_of(version: &str) -> Result<PathBuf> {
     let folder = cache::cache_dir()?
         .join("bin/kubernetes-of-releases")

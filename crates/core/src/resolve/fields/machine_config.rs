@@ -178,6 +178,13 @@ pub fn machine_config(
     }
 }
 
+/// The user's files of a spec that has been checked, without those whose content is gone by now.
+#[doc(hidden)]
+pub fn user_files(given: Option<&MachineConfig>, contents: &ReferencedData) -> Vec<UserFile> {
+    let given = given.and_then(|config| config.files.clone());
+    files(&mut Checker::default(), "", given, contents)
+}
+
 fn commands(checker: &mut Checker, path: &str, given: Option<Vec<String>>) -> Vec<String> {
     let given = given.unwrap_or_default();
     for (index, command) in given.iter().enumerate() {

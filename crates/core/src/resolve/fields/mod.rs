@@ -42,7 +42,7 @@ pub use listening::listening;
 pub use machine::{CRI_SOCKET, address, cri_socket, labels, machine_name, taints};
 pub use machine_config::{
     Content, ContentKind, ContentRef, MachineConfigFields, ReferencedData, Refusal,
-    content_references, machine_config,
+    content_references, machine_config, user_files,
 };
 pub use named_files::{named_files, named_files_of_members};
 pub use node_kubelet::node_kubelet;

@@ -5,7 +5,7 @@ use kube::ResourceExt;
 
 use super::{Checker, windows};
 use crate::crd::{self, RolloutApproval, RolloutStrategy};
-use crate::domain::Rollout;
+use crate::domain::{Rollout, show};
 use crate::objects::names;
 
 /// Checks `spec.rollout`, and applies its defaults. `has_agent`: each machine has an agent.
@@ -26,6 +26,16 @@ pub fn rollout(checker: &mut Checker, given: Option<&crd::Rollout>, has_agent: b
     if strategy == RolloutStrategy::InPlace && !has_agent {
         let message = "InPlace needs an agent on each machine; set agent.enabled, too";
         checker.invalid(path, message);
+    }
+    if let Some(reboot) = &given.reboot {
+        let after = reboot.after.as_ref();
+        if let Some(after) = after.filter(|after| after.parse::<Timestamp>().is_err()) {
+            let message = format!(
+                "{} is not a time; write it as 2027-01-31T02:00:00Z",
+                show(after)
+            );
+            checker.invalid("spec.rollout.reboot.after", message);
+        }
     }
     Rollout {
         strategy,

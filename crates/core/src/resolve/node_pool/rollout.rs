@@ -45,6 +45,7 @@ pub fn rollout(checker: &mut Checker, spec: &NodePoolSpec) -> (Rollout, usize) {
         windows: given.windows,
         drain: given.drain,
         drift_policy: given.drift_policy,
+        reboot: given.reboot,
     };
     let is_open = spec.machines.is_none();
     // Changes in open pools are refused below, so do not ask for agents as well.

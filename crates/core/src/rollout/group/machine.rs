@@ -79,13 +79,18 @@ pub struct MemberState<'a> {
     pub has_started: bool,
     pub is_healthy: bool,
     pub leads: bool,
+    /// It has yet to start, on a machine whose last member was removed while it was away.
+    pub awaits_old_disk: bool,
 }
 
 impl<'a> MemberState<'a> {
     /// The member on a machine, according to the status of its cluster.
     pub fn of(etcd: Option<&'a EtcdCluster>, machine: &NodeName) -> Self {
         let slot = ledger::founded(etcd).and_then(|ledger| ledger::slot(ledger, machine.as_str()));
+        let mut joins = ledger::founded(etcd).into_iter().flat_map(|of| &of.joins);
+        let rejoins = joins.any(|of| of.machine == machine.as_str() && of.rejoins == Some(true));
         Self {
+            awaits_old_disk: rejoins && slot.is_some_and(|slot| !slot.started),
             id: slot.and_then(|slot| slot.member_id.as_deref()),
             has_started: ledger::has_booted(etcd, machine),
             is_healthy: ledger::is_healthy(etcd, machine),

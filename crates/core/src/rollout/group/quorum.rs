@@ -7,7 +7,7 @@ use kube::ResourceExt;
 
 use super::{GroupMachine, MachineGroup, Role};
 use crate::bounds::Bound;
-use crate::crd::{EtcdCluster, RolloutStatus};
+use crate::crd::{EtcdCluster, RolloutStatus, RolloutStrategy};
 use crate::domain::{Machine, untrusted};
 use crate::machine::MachinePod;
 use crate::objects::marks::Mark;
@@ -108,19 +108,43 @@ impl MachineGroup<'_> {
                 in_place,
             }
         });
+        let mut machines: Vec<Serving> = machines.collect();
+        self.postpone_boots(&mut machines);
         Facts {
             kind: self.kind(),
             namespace: self.namespace.to_owned(),
             name: self.name.to_owned(),
             strategy: self.rollout.strategy,
             approval: self.rollout.approval,
-            machines: machines.collect(),
+            machines,
             replicas: self.machines.len(),
             closed: Closed::at(&self.rollout.windows, now),
             is_down,
             now,
             watched: answers.watched,
             ..Facts::default()
+        }
+    }
+
+    /// Lets machines that lack only their commands count as current while agents have anything left to bring, which they
+    /// would hold otherwise.
+    fn postpone_boots(&self, machines: &mut [Serving]) {
+        let has_steps = |one: &Serving| {
+            let found = one.in_place.as_ref();
+            found.is_ok_and(|found| !found.steps.is_empty() || !found.kubelet.is_empty())
+        };
+        if self.rollout.strategy != RolloutStrategy::InPlace || !machines.iter().any(has_steps) {
+            return;
+        }
+        for (serving, machine) in machines.iter_mut().zip(&self.machines) {
+            let lacks_only_commands = machine.account().is_some_and(|account| {
+                account.lacks_commands() && account.obstacle(Some(true), "").is_none()
+            });
+            let waits = lacks_only_commands && self.fault.is_none() && !has_steps(serving);
+            if let (true, Ok(in_place)) = (waits && serving.is_outdated(), &mut serving.in_place) {
+                in_place.obstacle = None;
+                serving.running = Running::Revision(serving.wanted.clone());
+            }
         }
     }
 

@@ -58,8 +58,11 @@ fn in_place(
     runs: Option<&str>,
 ) -> (Option<KubeletChange>, Option<Cause>) {
     let change = kubelet_change(pool, account, runs);
-    let unfit = change.as_ref().and_then(|change| account.unfit_for(change));
-    let obstacle = unfit.or_else(|| obstacle(pool, account, runs, change.is_some()));
+    let is_due = change.is_some() || account.is_restarting() || !account.needs_no_restart();
+    let obstacle = match is_due {
+        true => obstacle_of_change(account, change.as_ref()),
+        false => other_kubelet(pool, runs),
+    };
     (change, obstacle)
 }
 
@@ -81,21 +84,22 @@ fn kubelet_change(pool: &NodePool, account: &Account, runs: Option<&str>) -> Opt
     account.kubelet_change(cluster.kubelet_source.as_ref(), from, cluster.version)
 }
 
-/// `changes`: whether its kubelet has to restart.
-fn obstacle(
-    pool: &NodePool,
+/// Why the agent of a worker cannot begin a change, in which the `kubelet` may restart.
+pub(in crate::rollout) fn obstacle_of_change(
     account: &Account,
-    runs: Option<&str>,
-    changes: bool,
+    kubelet: Option<&KubeletChange>,
 ) -> Option<Cause> {
     let last = account.last_restart.as_ref();
-    if let Some(step) = last.and_then(|last| last.step.as_ref()) {
-        return Some(format!("its agent is at work: {step}").into());
-    }
-    if changes || !account.needs_no_restart() {
-        // `Some(true)`: a file on the worker tells what only a boot brings.
-        return account.obstacle(Some(true), "choose Reprovision");
-    }
+    let step = last.and_then(|last| last.step.as_ref());
+    let unfit = kubelet.and_then(|change| account.unfit_for(change));
+    let busy = step.map(|step| format!("its agent is at work: {step}").into());
+    // `Some(true)`: a file on the worker tells what only a boot brings.
+    let other = || account.obstacle(Some(true), "choose Reprovision");
+    unfit.or(busy).or_else(other)
+}
+
+/// What to do about a kubelet of another release, which no agent replaces.
+fn other_kubelet(pool: &NodePool, runs: Option<&str>) -> Option<Cause> {
     let (runs, wanted) = (runs?, pool.cluster.version);
     (runs != wanted.to_string()).then(|| {
         let next = match pool.cluster.kubelet_source {

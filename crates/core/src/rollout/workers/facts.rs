@@ -15,6 +15,7 @@ use crate::rollout::drain::Drain;
 use crate::rollout::in_place::Edits;
 use crate::rollout::maintenance::Closed;
 use crate::rollout::questions::short_hash;
+use crate::rollout::step::PlanStep;
 
 /// Everything that decides which workers are next.
 #[derive(Clone, Debug)]
@@ -78,6 +79,12 @@ impl Worker {
         self.node.is_some() && (self.change.is_some() || self.obstacle.is_some())
     }
 
+    /// The steps in [`Self::edits`].
+    pub(super) fn own_steps(&self) -> Vec<String> {
+        let lines = self.edits.iter().flat_map(|edits| edits.step.lines());
+        lines.map(str::to_owned).collect()
+    }
+
     pub(super) fn edits(&self) -> &[String] {
         let hashes = self.edits.as_ref().map(|edits| &edits.hashes[..]);
         hashes.unwrap_or_default()
@@ -117,8 +124,10 @@ impl Facts {
     }
 
     /// Whether a worker is drained before this change. Its taints do not matter, because all kinds of pods run there.
-    pub(super) fn drains(&self, change: &KubeletChange) -> bool {
-        Drain::before(change, self.drain, false).is_some()
+    pub(super) fn drains(&self, worker: &Worker, change: &KubeletChange) -> bool {
+        let reboots = PlanStep::read(&worker.own_steps()).any(|step| step == PlanStep::Reboot);
+        (reboots && self.drain != Some(RolloutDrain::Never))
+            || Drain::before(change, self.drain, false).is_some()
     }
 }
 

@@ -46,7 +46,8 @@ pub(super) fn outcome(
         _ if !is_planned && entry.step != WorkerStep::Kubelet => Outcome::Over,
         // The drain goes on if the agent is silent for a moment.
         WorkerStep::Drain
-            if worker.last.is_err() || wanted.is_some_and(|change| facts.drains(change)) =>
+            if worker.last.is_err()
+                || wanted.is_some_and(|change| facts.drains(worker, change)) =>
         {
             let since = drained_since(Some(&entry.since), facts.now, facts.watched);
             Outcome::Waits(entry.message.clone(), Some(Act::Drain { machine, since }))

@@ -10,7 +10,7 @@ use crate::domain::untrusted;
 use crate::machine::KubeletChange;
 use crate::rollout::class::class_of;
 use crate::rollout::drain::Drain;
-use crate::rollout::in_place::{Edits, restart};
+use crate::rollout::in_place::restart;
 use crate::rollout::questions::short_hash;
 use crate::rollout::step::PlanStep;
 use crate::rollout::wait::Failure;
@@ -161,7 +161,7 @@ pub(super) fn left(facts: &Facts, changing: &[ChangingWorker]) -> Vec<PlannedWor
         let is_changing = changing.iter().any(|entry| entry.name == worker.name);
         let obstacle = worker.obstacle.as_ref().filter(|_| !is_changing);
         let change = worker.change.as_ref().filter(|_| obstacle.is_none());
-        let steps = change.map(|change| steps(facts, change, worker.edits.as_ref()));
+        let steps = change.map(|change| steps(facts, worker, change));
         PlannedWorker {
             name: worker.name.clone(),
             steps: steps.unwrap_or_default(),
@@ -194,12 +194,17 @@ pub(super) fn class(facts: &Facts, left: &[PlannedWorker]) -> Option<RolloutClas
 }
 
 /// The steps of this change, in order.
-fn steps(facts: &Facts, change: &KubeletChange, edits: Option<&Edits>) -> Vec<String> {
+fn steps(facts: &Facts, worker: &Worker, change: &KubeletChange) -> Vec<String> {
     if facts.reimages() {
         return PlanStep::write([PlanStep::Drain(Drain::Evict), PlanStep::Reimage]);
     }
-    let drain = facts.drains(change).then_some(Drain::Evict);
+    let drain = facts.drains(worker, change).then_some(Drain::Evict);
     let mut steps = PlanStep::write(drain.map(PlanStep::Drain));
-    steps.extend(restart(edits, change.steps(false)));
+    let own = worker.own_steps();
+    let has_all = PlanStep::read(&own).any(|step| !matches!(step, PlanStep::Overwrite(_)));
+    steps.extend(match has_all {
+        true => own,
+        false => restart(worker.edits.as_ref(), change.steps(false)),
+    });
     steps
 }

@@ -93,8 +93,9 @@ impl World {
     }
 
     fn make(&mut self, act: &Act) -> Result<(), String> {
+        let worker = self.worker(act.machine()).clone();
         let is_restart_drained =
-            matches!(act, Act::Restart { kubelet, .. } if self.facts.drains(kubelet));
+            matches!(act, Act::Restart { kubelet, .. } if self.facts.drains(&worker, kubelet));
         let pods = self.pods.get_mut(act.machine()).unwrap();
         let is_bad = self.bad == Some(act.machine());
         let mut workers = self.facts.workers.iter_mut();

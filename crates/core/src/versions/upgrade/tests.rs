@@ -45,16 +45,11 @@ fn no_minor_release_is_left_out() {
     assert!(steps("v1.37.0", "v1.37.3", false).is_empty());
 }
 
-/// If an API server does not start, it gets its old manifest back, and so does its etcd.
 #[test]
-fn in_place_etcd_has_its_next_minor_release_before_api_servers_have_theirs() {
+fn in_place_etcd_gets_its_next_minor_release_with_the_api_servers() {
     assert_eq!(
         steps("v1.36.8", "v1.37.1", true),
-        [
-            "v1.36.8 with etcd 3.6.11-0",
-            "v1.36.8 with etcd 3.7.0-0",
-            "v1.37.1 with etcd 3.7.0-0"
-        ]
+        ["v1.36.8 with etcd 3.6.11-0", "v1.37.1 with etcd 3.7.0-0"]
     );
 }
 
@@ -141,7 +136,7 @@ fn kubelets_follow_as_late_as_they_may() {
     assert_eq!(kubelet("v1.33.9", "v1.36.8"), "v1.36.8");
     // A Node can report anything.
     let last = format!("v1.{}.0", u32::MAX);
-    assert_eq!(kubelet(&last, "v1.36.8"), last);
+    assert_eq!(kubelet(&last, "v1.36.8"), "v1.36.8");
 }
 
 #[derive(Clone, Debug)]
@@ -247,9 +242,12 @@ impl World {
         let etcd = self.published.etcd_release().unwrap();
         assert!(etcd >= machine.etcd, "its member would be downgraded");
         (machine.version, machine.etcd) = (self.published.version, etcd);
-        if !self.in_place {
-            machine.kubelet = machine.version.minor;
-        }
+        let runs = version(&format!("v1.{}.0", machine.kubelet));
+        machine.kubelet = match self.in_place {
+            // In the same visit, up or down.
+            true => kubelet_version(runs, machine.version, self.wanted).minor,
+            false => machine.version.minor,
+        };
     }
 
     /// The second pass of a rollout, once all machines run the published version and the status says so.
