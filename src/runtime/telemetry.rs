@@ -38,6 +38,9 @@ pub fn init(format: LogFormat, filter: &str) -> Result<(), TelemetryError> {
     let logs = tracing_subscriber::fmt()
         .with_env_filter(parsed)
         .with_writer(std::io::stderr)
+        // It would report a failed write with `eprintln!`, which panics. When a machine shuts down, containerd closes the
+        // agent's log before the agent gets its signal.
+        .log_internal_errors(false)
         // Colours are for terminals, not for log collectors.
         .with_ansi(std::io::stderr().is_terminal());
     match format {

@@ -4,10 +4,10 @@ use std::process::Command;
 
 use serde_json::Value;
 
-/// Log collectors that expect JSON cannot read other lines, and the last line says why the operator has stopped.
-#[test]
-fn every_line_of_a_json_log_is_json() {
-    let output = Command::new(env!("CARGO_BIN_EXE_seedbed"))
+/// It logs a few lines, and then finds no cluster.
+fn operator() -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_seedbed"));
+    command
         .args([
             "operator",
             "--log-format=json",
@@ -15,9 +15,23 @@ fn every_line_of_a_json_log_is_json() {
         ])
         .env("KUBECONFIG", "/nonexistent")
         .env_remove("KUBERNETES_SERVICE_HOST")
-        .env_remove("RUST_LOG")
-        .output()
-        .unwrap();
+        .env_remove("RUST_LOG");
+    command
+}
+
+/// The agent logs in the same way. A panic on its signal would hold up a reboot until systemd kills it.
+#[test]
+fn a_log_that_nobody_reads_any_more_causes_no_panic() {
+    let (reader, writer) = std::io::pipe().unwrap();
+    drop(reader);
+    let status = operator().stderr(writer).status().unwrap();
+    assert_eq!(status.code(), operator().output().unwrap().status.code());
+}
+
+/// Log collectors that expect JSON cannot read other lines, and the last line says why the operator has stopped.
+#[test]
+fn every_line_of_a_json_log_is_json() {
+    let output = operator().output().unwrap();
     assert!(!output.status.success());
     let log = String::from_utf8(output.stderr).unwrap();
     let parse = |line: &str| -> Value {
