@@ -17,6 +17,8 @@ pub struct Sight {
     pub count: u8,
     /// Revision of the published machine configs.
     pub wanted: u8,
+    /// They are of the next minor release.
+    pub is_minor: bool,
     /// The EtcdCluster is settled. It is healthy if all machines with a member are ready.
     pub is_settled: bool,
     /// The machine whose window is open, and what for.
@@ -171,8 +173,11 @@ fn in_place(sight: &Sight, seen: &Seen, recorded: &RolloutStatus) -> Result<InPl
     } else {
         sight.wanted
     };
+    let is_at_work = last.as_ref().is_some_and(|last| last.step.is_some());
+    let is_at_once = sight.is_minor && kubelet != sight.wanted && (seen.is_ready || is_at_work);
+    let pods = if is_at_once { sight.wanted } else { seen.pods };
     Ok(InPlace {
-        steps: steps(seen.pods, "restart kube-apiserver"),
+        steps: steps(pods, "restart kube-apiserver"),
         kubelet: steps(kubelet, "restart kubelet"),
         obstacle: agent.has_drift.then(|| "take that back first".to_owned()),
         last,

@@ -165,6 +165,8 @@ fn may_begin(facts: &Facts, machine: &Serving, in_place: &InPlace, kind: Rollout
         && is_planned(facts, machine)
         && is_agreed
         && !left.is_empty()
+        // A machine that is no longer ready gets its static pods first. Its kubelet would come without them.
+        && self::kind(machine) == kind
         && in_place.obstacle.is_none()
 }
 

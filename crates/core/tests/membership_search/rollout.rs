@@ -25,7 +25,7 @@ use crate::state::State;
 use event::Event;
 use harm::Bad;
 use operator::{Bug, Rollout};
-use state::{Key, World};
+use state::{Goal, Key, World};
 use world::Next;
 
 /// A model to search: its initial state, and what may happen in it.
@@ -36,6 +36,7 @@ struct Scenario {
     spares: u8,
     /// The strategy is `InPlace`, otherwise `Reprovision`.
     is_in_place: bool,
+    goal: Goal,
     /// A person approves each plan.
     is_manual: bool,
     /// Number of faults: a machine loses power or its connection to the seed, an agent is silent or refuses files, or a change
@@ -59,6 +60,7 @@ const IN_PLACE: Scenario = Scenario {
     voters: 3,
     spares: 0,
     is_in_place: true,
+    goal: Goal::Files,
     is_manual: false,
     faults: 0,
     loses_machine: false,
@@ -71,6 +73,16 @@ const FAULTY: Scenario = Scenario {
     name: "3 machines, something fails",
     faults: 1,
     ..IN_PLACE
+};
+const MINOR: Scenario = Scenario {
+    name: "3 machines, a minor release, something fails",
+    goal: Goal::Minor,
+    ..FAULTY
+};
+const REBOOTED: Scenario = Scenario {
+    name: "3 machines reboot, something fails",
+    goal: Goal::Reboot,
+    ..FAULTY
 };
 const EDITED: Scenario = Scenario {
     name: "3 machines, people interfere",
@@ -125,7 +137,9 @@ const IMAGED_ALONE: Scenario = Scenario {
     ..IMAGED
 };
 
-const ALL: [Scenario; 9] = [
+const ALL: [Scenario; 11] = [
+    MINOR,
+    REBOOTED,
     FAULTY,
     EDITED,
     MANUAL,
@@ -227,7 +241,7 @@ fn search(scenario: &Scenario, bug: Option<Bug>) -> Found {
     let start = World {
         specs: scenario.specs,
         deeds: scenario.deeds,
-        ..World::new(cluster, scenario.is_in_place)
+        ..World::new(cluster, scenario.is_in_place, scenario.goal)
     };
     search::run(&mut Changes::new(*scenario, bug), &start)
 }
@@ -246,7 +260,8 @@ fn tell(name: &str, found: &Found) {
 }
 
 /// Whatever fails and whatever people do, machines change one at a time, in a window, and with the necessary approval. No
-/// quorum is lost, and no kubelet is newer than an API server. Every rollout ends, or the status says what it waits for.
+/// quorum is lost, and no kubelet is newer than an API server that it talks to. Every rollout ends, or the status says what it
+/// waits for.
 #[test]
 fn changes_do_no_harm_and_end() {
     let soaks = std::env::var_os("SEEDBED_SOAK").is_some_and(|value| value == "1");
@@ -296,4 +311,12 @@ fn every_planted_bug_of_a_rollout_is_caught() {
     };
     let missed: Vec<_> = planted.into_iter().filter(is_missed).collect();
     assert!(missed.is_empty(), "not caught: {missed:?}");
+}
+
+#[test]
+fn a_minor_kubelet_that_comes_without_its_static_pods_is_caught() {
+    let found = search(&MINOR, Some(Bug::KubeletAlone));
+    tell(MINOR.name, &found);
+    let what = found.bad.map(|trace| trace.what);
+    assert!(what.is_some_and(|what| what.contains("KubeletNewer")));
 }

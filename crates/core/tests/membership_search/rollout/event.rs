@@ -61,8 +61,11 @@ impl fmt::Display for Event {
                 write!(f, "somebody edits a file on m{machine}")
             }
             Self::Trouble(machine, Trouble::Full) => write!(f, "the disk of m{machine} is full"),
+            Self::Trouble(machine, Trouble::Unready) => {
+                write!(f, "the API server of m{machine} is not ready")
+            }
             Self::Mended(machine) | Self::Trouble(machine, Trouble::None) => {
-                write!(f, "nothing is wrong with the files of m{machine} any more")
+                write!(f, "nothing is wrong with m{machine} any more")
             }
             Self::Withdraws(machine) => {
                 write!(f, "somebody removes the request for a window of m{machine}")

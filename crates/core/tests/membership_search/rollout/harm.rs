@@ -1,6 +1,6 @@
 //! What must never happen during a rollout, and the checks for it.
 
-use super::state::{Trouble, World};
+use super::state::{Goal, Trouble, World};
 use crate::world;
 
 /// What must never happen. Each breaks an invariant of `tests/offline/docs/invariants.md` or a rule of membership.
@@ -18,7 +18,7 @@ pub enum Bad {
     QuorumLost,
     /// The leader restarts, although another member could have led.
     LeaderRestarted,
-    /// A kubelet would be newer than an API server.
+    /// A kubelet would be newer than an API server that it talks to.
     KubeletNewer,
     /// A kubelet restarts together with static pods that get new files.
     KubeletWithPods,
@@ -59,6 +59,11 @@ pub fn begins(world: &World, machine: u8, of_kubelet: bool, is_manual: bool) -> 
         Err(Bad::NotApproved)
     } else if world.failed == world.wanted && !is_approved {
         Err(Bad::TriedAgain)
+    } else if of_kubelet && world.goal == Goal::Minor {
+        match world.brings_pods(machine) || world.get(machine).pods == world.wanted {
+            true => Ok(()),
+            false => Err(Bad::KubeletNewer),
+        }
     } else if of_kubelet && world.get(machine).pods != world.wanted {
         Err(Bad::KubeletWithPods)
     } else if of_kubelet && voters.any(|(voter, _)| world.get(voter).pods < world.wanted) {

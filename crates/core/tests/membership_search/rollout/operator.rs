@@ -11,10 +11,10 @@ use seedbed::rollout::{self, Decision, Facts};
 
 use super::facts::{self, Agent, Change, Progress, Seen, Sight};
 use super::record::{HASH, SINCE, number, strategy};
-use super::state::{Act, Approval, Record, Request, Trouble, Work, World};
+use super::state::{Act, Approval, Goal, Record, Request, Trouble, Work, World};
 use crate::fast::Fast;
 use crate::operator::Operator;
-use crate::state::{Kind, MACHINES, Power};
+use crate::state::{Kind, MACHINES};
 
 pub use bugs::Bug;
 
@@ -135,12 +135,14 @@ fn decided(decision: &Decision, world: &World) -> Decided {
 /// What a reconcile sees of a state.
 fn sight(world: &World, members: &mut Operator) -> Sight {
     let cluster = &world.cluster;
-    let works = cluster.works();
     let mut machines = [Seen::default(); MACHINES];
     for (machine, row) in cluster.all() {
         let own = world.get(machine);
         let has_slot = row.kind.listed() && row.kind != Kind::Unrecorded;
-        let answers = row.power == Power::Up && !row.cut_from_seed;
+        // An agent ends with a minor kubelet's static pods, and in a reboot.
+        let has_ended =
+            world.goal != Goal::Files && own.change.of_kubelet && own.change.work == Work::Away;
+        let answers = world.answers(machine) && !has_ended;
         let last = match own.change.work {
             Work::None => None,
             Work::Given | Work::Away => Some(Progress::AtWork),
@@ -154,8 +156,7 @@ fn sight(world: &World, members: &mut Operator) -> Sight {
         machines[usize::from(machine)] = Seen {
             member: has_slot.then_some(row.kind.started()),
             leads: cluster.leader == Some(machine),
-            // Its API server uses the member on the same machine.
-            is_ready: works && row.kind.votes() && row.linked() && answers,
+            is_ready: world.is_ready(machine),
             has_node: false,
             pods: own.pods,
             kubelet: own.kubelet,
@@ -194,6 +195,7 @@ fn sight(world: &World, members: &mut Operator) -> Sight {
         machines,
         count: cluster.count,
         wanted: world.wanted,
+        is_minor: world.goal == Goal::Minor,
         is_settled,
         open_window,
     }

@@ -5,12 +5,25 @@ mod pack;
 
 use seedbed::crd::RolloutStep;
 
-use crate::state::{MACHINES, State};
+use crate::state::{MACHINES, Power, State};
 
 pub use pack::Key;
 
 /// Revision of a machine config. Machines start with 0, and the spec with 1.
 pub type Revision = u8;
+
+/// What a rollout in place brings.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u8)]
+pub enum Goal {
+    /// Files for static pods, and then for kubelets.
+    Files,
+    /// A minor release. A machine that is ready gets etcd, static pods and kubelet in one visit. Each kubelet talks only to its
+    /// own API server.
+    Minor,
+    /// A reboot, in the pass for kubelets. [`Machine::kubelet`] says whether a machine has had it.
+    Reboot,
+}
 
 /// What keeps a machine from being changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,6 +36,8 @@ pub enum Trouble {
     Edited,
     /// Its agent refuses new files, because the disk is full.
     Full,
+    /// Its API server is not ready, although its agent and its etcd member answer.
+    Unready,
 }
 
 /// The change for which a machine's Secret requests a window.
@@ -57,6 +72,8 @@ pub struct Change {
     pub is_recorded: bool,
     /// Whether it restarts the kubelet. Otherwise, it restarts static pods.
     pub of_kubelet: bool,
+    /// Whether the kubelet brings the static pods with it.
+    pub with_pods: bool,
     pub revision: Revision,
 }
 
@@ -138,6 +155,7 @@ pub struct World {
     /// Revision of the spec.
     pub wanted: Revision,
     pub is_in_place: bool,
+    pub goal: Goal,
     /// Whether the open window is for the recorded change, whatever its machine requests by now.
     pub has_recorded_window: bool,
     /// The revision that has failed on a machine.
@@ -167,6 +185,7 @@ impl Change {
         work: Work::None,
         is_recorded: false,
         of_kubelet: false,
+        with_pods: false,
         revision: 0,
     };
 
@@ -211,15 +230,20 @@ impl Approval {
 
 impl World {
     /// The initial state: the spec has just changed, and machines still run the earlier revision.
-    pub fn new(cluster: State, is_in_place: bool) -> Self {
+    pub fn new(cluster: State, is_in_place: bool, goal: Goal) -> Self {
+        let machine = Machine {
+            pods: (goal == Goal::Reboot).into(),
+            ..Machine::booted(0)
+        };
         Self {
             cluster,
-            machines: [Machine::booted(0); MACHINES],
+            machines: [machine; MACHINES],
             record: Record::NONE,
             age: 0,
             approval: Approval::None,
             wanted: 1,
             is_in_place,
+            goal,
             has_recorded_window: false,
             failed: 0,
             is_broken: false,
@@ -236,6 +260,24 @@ impl World {
 
     pub fn get(&self, machine: u8) -> &Machine {
         &self.machines[usize::from(machine)]
+    }
+
+    /// Whether the seed reaches a machine.
+    pub fn answers(&self, machine: u8) -> bool {
+        let row = self.cluster.get(machine);
+        row.power == Power::Up && !row.cut_from_seed
+    }
+
+    /// Whether its API server is ready, which uses the member on the same machine.
+    pub fn is_ready(&self, machine: u8) -> bool {
+        let row = self.cluster.get(machine);
+        let has_member = self.cluster.works() && row.kind.votes() && row.linked();
+        has_member && self.answers(machine) && self.get(machine).trouble != Trouble::Unready
+    }
+
+    /// Whether a change of its kubelet that is sent now has the static pods, too.
+    pub fn brings_pods(&self, machine: u8) -> bool {
+        self.goal == Goal::Minor && self.is_ready(machine)
     }
 
     /// The machines whose agents are at work.

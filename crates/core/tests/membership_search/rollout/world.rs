@@ -5,7 +5,7 @@ mod people;
 
 use super::event::Event;
 use super::harm::{Bad, stops};
-use super::state::{Act, Change, Late, Machine, Request, Trouble, Work, World};
+use super::state::{Act, Change, Goal, Late, Machine, Request, Trouble, Work, World};
 use super::{Changes, Scenario};
 use crate::state::{Disk, Op, Power, State, View};
 use crate::world::{self, Event as Cluster, elect, quiet, returned};
@@ -176,9 +176,11 @@ impl World {
             return;
         }
         own.change.work = Work::Done;
-        match own.change.of_kubelet {
-            true => own.kubelet = revision,
-            false => own.pods = revision,
+        if own.change.of_kubelet {
+            own.kubelet = revision;
+        }
+        if !own.change.of_kubelet || own.change.with_pods {
+            own.pods = revision;
         }
     }
 }
@@ -222,7 +224,9 @@ fn troubles(world: &World, machine: u8, scenario: &Scenario, next: &mut Vec<Next
     }
     let has_agent = scenario.is_in_place && world.cluster.get(machine).kind.listed();
     if has_agent && !scenario.loses_machine && world.cluster.faults > 0 {
-        for trouble in [Trouble::Silent, Trouble::Full] {
+        // It decides what a visit brings in a minor upgrade only.
+        let unready = (world.goal == Goal::Minor).then_some(Trouble::Unready);
+        for trouble in [Trouble::Silent, Trouble::Full].into_iter().chain(unready) {
             let mut after = with(trouble);
             after.cluster.faults -= 1;
             next.push((Event::Trouble(machine, trouble), Ok(after)));

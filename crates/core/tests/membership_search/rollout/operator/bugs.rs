@@ -41,6 +41,8 @@ pub enum Bug {
     KubeletsFirst,
     /// The kubelet restarts together with static pods that have new files.
     BothAtOnce,
+    /// A kubelet of a minor release restarts although its static pods would not come with it.
+    KubeletAlone,
     /// A plan counts as the same if it has the same machines, whichever revision they get.
     AnyRevision,
     /// A machine that waits for its window restarts even if the strategy changes meanwhile.
@@ -129,6 +131,11 @@ impl Rollout {
                         in_place.steps.clear();
                         in_place.kubelet.clear();
                     });
+                }
+            }
+            Bug::KubeletAlone if facts.recorded.step == Some(RolloutStep::Kubelet) => {
+                for machine in &mut facts.machines {
+                    in_place(machine, &|in_place| in_place.steps.clear());
                 }
             }
             _ => misread(bug, facts, world),

@@ -3,7 +3,8 @@
 use seedbed::crd::RolloutStep;
 
 use super::{
-    Act, Approval, Change, Late, MACHINES, Machine, Plan, Record, Request, Trouble, Work, World,
+    Act, Approval, Change, Goal, Late, MACHINES, Machine, Plan, Record, Request, Trouble, Work,
+    World,
 };
 use crate::state::{Machine as Member, State};
 
@@ -54,20 +55,22 @@ impl Machine {
     fn pack(&self, bits: &mut Bits) {
         bits.put(self.pods, 2);
         bits.put(self.kubelet, 2);
-        bits.put(self.trouble as u8, 2);
+        bits.put(self.trouble as u8, 3);
         bits.put(self.request as u8, 2);
         bits.put(self.change.work as u8, 3);
         bits.put(self.change.is_recorded, 1);
         bits.put(self.change.of_kubelet, 1);
+        bits.put(self.change.with_pods, 1);
         bits.put(self.change.revision, 2);
     }
 
     fn unpack(bits: &mut Bits) -> Self {
-        const TROUBLES: [Trouble; 4] = [
+        const TROUBLES: [Trouble; 5] = [
             Trouble::None,
             Trouble::Silent,
             Trouble::Edited,
             Trouble::Full,
+            Trouble::Unready,
         ];
         const REQUESTS: [Request; 3] = [Request::None, Request::Recorded, Request::Earlier];
         const WORKS: [Work; 5] = [
@@ -80,12 +83,13 @@ impl Machine {
         Self {
             pods: bits.take(2),
             kubelet: bits.take(2),
-            trouble: TROUBLES[usize::from(bits.take(2))],
+            trouble: TROUBLES[usize::from(bits.take(3))],
             request: REQUESTS[usize::from(bits.take(2))],
             change: Change {
                 work: WORKS[usize::from(bits.take(3))],
                 is_recorded: bits.flag(),
                 of_kubelet: bits.flag(),
+                with_pods: bits.flag(),
                 revision: bits.take(2),
             },
         }
@@ -173,6 +177,7 @@ impl World {
         rest.put(self.approval as u8, 2);
         rest.put(self.wanted, 2);
         rest.put(self.is_in_place, 1);
+        rest.put(self.goal as u8, 2);
         rest.put(self.has_recorded_window, 1);
         rest.put(self.failed, 2);
         rest.put(self.is_broken, 1);
@@ -206,6 +211,7 @@ impl World {
             approval: APPROVALS[usize::from(rest.take(2))],
             wanted: rest.take(2),
             is_in_place: rest.flag(),
+            goal: [Goal::Files, Goal::Minor, Goal::Reboot][usize::from(rest.take(2))],
             has_recorded_window: rest.flag(),
             failed: rest.take(2),
             is_broken: rest.flag(),

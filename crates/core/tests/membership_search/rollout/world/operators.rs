@@ -96,6 +96,7 @@ impl World {
             work: Work::Given,
             is_recorded,
             of_kubelet,
+            with_pods: of_kubelet && self.brings_pods(machine),
             revision,
         };
         self.is_broken = false;

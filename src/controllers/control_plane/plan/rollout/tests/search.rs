@@ -43,13 +43,14 @@ fn account(seen: &Seen, agent: &Agent, wanted: u8) -> Account {
     }
 }
 
-fn node(machine: u8, seen: &Seen, wanted: u8) -> NodeView {
+fn node(machine: u8, seen: &Seen, sight: &Sight) -> NodeView {
     let labels = json!({
         names::LABEL_NODE_REVISION: revision(seen.pods),
         names::LABEL_NODE_BOOT_REVISION: "boot",
     });
-    let kubelet = match seen.kubelet == wanted {
+    let kubelet = match seen.kubelet == sight.wanted {
         true => minimal::VERSION,
+        false if sight.is_minor => "v1.36.8",
         false => "v1.37.0",
     };
     let node = json!({
@@ -133,7 +134,7 @@ fn real(sight: &Sight) -> Facts {
             .collect(),
         nodes: all()
             .filter(|(_, seen)| seen.has_node)
-            .map(|(machine, seen)| node(machine, seen, sight.wanted))
+            .map(|(machine, seen)| node(machine, seen, sight))
             .collect(),
         answers: MachineAnswers {
             agents: agents.collect(),
@@ -199,6 +200,7 @@ fn the_search_decides_by_the_same_facts() {
         machines: [serving, serving, serving, spare, spare, spare],
         count: 4,
         wanted: 1,
+        is_minor: false,
         is_settled: true,
         open_window: None,
     };
@@ -250,9 +252,11 @@ fn the_search_decides_by_the_same_facts() {
         },
     ];
     for (case, change) in cases.into_iter().enumerate() {
-        let mut sight = sight;
-        change(&mut sight);
-        let small = double::facts(&sight, recorded(), RolloutStrategy::InPlace);
-        assert_eq!(told(&small), told(&real(&sight)), "case {case}");
+        for is_minor in [false, true] {
+            let mut sight = Sight { is_minor, ..sight };
+            change(&mut sight);
+            let small = double::facts(&sight, recorded(), RolloutStrategy::InPlace);
+            assert_eq!(told(&small), told(&real(&sight)), "case {case}, {is_minor}");
+        }
     }
 }
