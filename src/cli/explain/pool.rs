@@ -113,7 +113,7 @@ mod tests {
              w-2, agent 0.1.0: Ready; its agent is silent since 2027-01-01T00:00:30Z; edited: \
              /var/lib/kubelet/config.yaml\n  \
              w-3: has not joined yet\n\
-             \nUnder way:\n  w-1: its kubelet restarts, since 2027-01-01T00:01:00Z\n\
+             \nUnder way:\n  w-1: is being changed, since 2027-01-01T00:01:00Z\n\
              \nLeft out:\n  w-2: nothing listens\n";
         assert_eq!(text(&pool("False")), expected);
     }

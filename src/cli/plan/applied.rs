@@ -195,14 +195,14 @@ mod tests {
             (
                 runs,
                 json!({"kubelet": kubelet}),
-                "new files reach one machine after another",
+                "one machine after another changes in place",
                 Some(RESTART),
                 1,
             ),
             (
                 "v1.36.8",
                 json!({"version": runs}),
-                "new files reach one machine after another, v1.36.8 to v1.37.1",
+                "one machine after another changes in place, v1.36.8 to v1.37.1",
                 Some(MINOR),
                 1,
             ),

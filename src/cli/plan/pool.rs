@@ -135,7 +135,7 @@ mod tests {
         let view = view("InPlace", "False", rollout("Rolling", changing, None));
         let steps = MINOR.join(", ");
         let expected = format!(
-            "NodePool clusters/workers: new files reach one machine after another, v1.36.8 to v1.37.1\n  \
+            "NodePool clusters/workers: one machine after another changes in place, v1.36.8 to v1.37.1\n  \
              w-1   is being changed: {steps}\n  w-10  has not joined yet\n  w-2   outdated: {steps}\n  \
              w-3   outdated, left out: nothing listens\n\
              for each machine, clients notice (class AllPods):\n  pods  move to other workers first, as PodDisruptionBudgets \

@@ -140,7 +140,7 @@ pub(super) fn phase_in_words(phase: RolloutPhase, is_in_place: bool) -> &'static
         RolloutPhase::Idle => "up to date",
         RolloutPhase::AwaitingApproval => "the plan has to be approved",
         RolloutPhase::AwaitingWindow => "the next machine waits for a maintenance window",
-        RolloutPhase::Rolling if is_in_place => "new files reach one machine after another",
+        RolloutPhase::Rolling if is_in_place => "one machine after another changes in place",
         RolloutPhase::Rolling => "one machine after another is reimaged",
         RolloutPhase::Held => "held",
         RolloutPhase::Failed => "a machine has not taken its change, and no other one is touched",

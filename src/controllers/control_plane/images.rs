@@ -1,6 +1,7 @@
 //! Images that machines pull before static pods restart with them.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::live::Live;
 use super::memory::InOrder;
@@ -11,6 +12,10 @@ use crate::domain::NodeName;
 use crate::machine::MachinePod;
 use crate::workload;
 use crate::workload::{PULL_RETRY, Pull};
+
+/// How long a machine counts as having an image that it has pulled. Not longer, because a kubelet that lacks room deletes unused
+/// images.
+const KEPT: Duration = Duration::from_secs(300);
 
 /// In the rollout step `Pull`, has all machines pull the images that their static pods restart with. Returns what it waits for,
 /// for people.
@@ -25,12 +30,25 @@ pub async fn pull(published: &Published<'_>, live: &Live) -> Option<String> {
     // By this clock, because the times in a pod come from another one.
     let context = published.context;
     let (memory, now) = (&context.memory.pulls, context.clock.monotonic());
+    let pulls = pulls(published.found, live);
+    let image = |pull: &Pull<'_>| Some((pull.machine.clone(), pull.image?.to_owned()));
+    let images: Vec<(NodeName, String)> = pulls.iter().filter_map(image).collect();
+    let known = context.memory.pulled.get(now, KEPT);
+    if known.is_some_and(|known| images.iter().all(|image| known.contains(image))) {
+        return None;
+    }
     let retries = memory.get(now, PULL_RETRY).is_none();
     if retries {
         memory.put(Arc::new(()), now);
     }
-    let pulled = workload::prepull(&client, &pulls(published.found, live), retries).await;
-    pulled.unwrap_or_else(|error| Some(format!("pulling images: {error}")))
+    // Pods may be left from now on, which only the next call deletes.
+    context.memory.pulled.forget();
+    let waits = workload::prepull(&client, &pulls, retries).await;
+    let waits = waits.unwrap_or_else(|error| Some(format!("pulling images: {error}")));
+    if waits.is_none() {
+        context.memory.pulled.put(Arc::new(images), now);
+    }
+    waits
 }
 
 fn pulls<'a>(found: &'a InOrder, live: &Live) -> Vec<Pull<'a>> {

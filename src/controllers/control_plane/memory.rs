@@ -38,6 +38,8 @@ pub struct Memory {
     pub left_behind: Expiring<(u32, Option<String>)>,
     /// Set when pods that could not pull an image were last replaced.
     pub pulls: Expiring<()>,
+    /// The images that machines were last seen to have.
+    pub pulled: Expiring<Vec<(NodeName, String)>>,
     /// Versions of the controller manager's and the scheduler's Lease, since each was last seen to change.
     pub leases: [Expiring<String>; 2],
     /// The copies of its keys.

@@ -9,7 +9,7 @@ use crate::conditions::{UP_TO_DATE, is_true};
 use crate::controllers::machine_secrets::plan::Blocked;
 use crate::controllers::published_spec::Uptake;
 use crate::controllers::requeue::{pause, requeue_stalled};
-use crate::crd::{ControlPlaneStatus, RolloutPhase};
+use crate::crd::{ControlPlaneStatus, RolloutPhase, RolloutStep, RolloutStrategy};
 use crate::domain::{CaKeyPlacement, ControlPlane};
 
 /// Requeue time of a control plane that is ready.
@@ -17,6 +17,8 @@ const SETTLED: Duration = Duration::from_secs(30);
 /// The same once it is up to date, and its status has not changed for [`CALM`]. Edited files have to be noticed within a minute.
 const RESTING: Duration = Duration::from_secs(55);
 const CALM: Duration = Duration::from_secs(300);
+/// Requeue time once the status has recorded a step of a machine, which only the next reconcile may take.
+const RECORDED: Duration = Duration::from_millis(200);
 
 /// The longest pause if the reports of agents are this old: a reconcile for an event may have used those of an earlier one.
 pub fn longest(age_of_reports: Duration) -> Duration {
@@ -52,6 +54,10 @@ fn by_progress(facts: &Facts<'_>, status: &ControlPlaneStatus, stable_for: Durat
     if goes_on || has_ended {
         return Duration::from_secs(1);
     }
+    let before = facts.object.status.as_ref().and_then(step_in_place);
+    if step_in_place(status).is_some_and(|step| Some(step) != before) {
+        return RECORDED;
+    }
     if !live.leaving.is_empty() || live.leaderless.is_some() {
         return pause(Duration::from_secs(2), stable_for);
     }
@@ -68,6 +74,14 @@ fn by_progress(facts: &Facts<'_>, status: &ControlPlaneStatus, stable_for: Durat
         (None | Some(RolloutPhase::Idle), _) if is_calm => calm_pause(&resolved.control_plane),
         _ => SETTLED,
     }
+}
+
+/// The machine on record and its step, if it changes while it runs.
+fn step_in_place(status: &ControlPlaneStatus) -> Option<(&str, RolloutStep)> {
+    let rollout = status.rollout.as_ref()?;
+    let is_in_place = rollout.plan.as_ref()?.strategy == Some(RolloutStrategy::InPlace);
+    let step = rollout.machine.as_deref().zip(rollout.step);
+    step.filter(|_| is_in_place)
 }
 
 /// Without CA keys on machines, the probe also signs certificates, and kubelets wait for those.

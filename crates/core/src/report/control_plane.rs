@@ -385,7 +385,7 @@ fn changing(view: &View) -> Summary {
             says("rolling out a change", REIMAGING, &plan)
         }
         (Some(Reason::RollingOut), _) => {
-            let next = "machines get new files, one after another";
+            let next = "machines change in place, one after another";
             says("rolling out a change", next, &watch)
         }
         (_, Some((machine, request))) => match request.as_deref().and_then(RolloutWindow::parse) {

@@ -36,10 +36,10 @@ impl Wait {
             Self::Drain(how) => format!("{machine} is being {how}ed"),
             Self::Request => format!("a window for {machine} is being requested"),
             Self::Window(namespace, name) => format!(
-                "{machine} restarts with new files as soon as etcd can do without it; seedbed explain {name} -n {namespace} \
-                 says what holds that"
+                "{machine} is changed as soon as etcd can do without it; seedbed explain {name} -n {namespace} says what \
+                 holds that"
             ),
-            Self::Files => format!("the agent of {machine} gets new files"),
+            Self::Files => format!("the agent of {machine} gets its change"),
             Self::Refused(text) | Self::Step(text) => format!("{machine}: {text}"),
             Self::Silent(why) => format!("{machine} has yet to answer: {why}"),
             Self::Rollback(why) => format!("{machine} goes back to its old files: {why}"),

@@ -352,12 +352,7 @@ pub(super) fn step(
             }))
         }
         _ => {
-            // The machines of an EtcdCluster have no API server that could start pods to pull images.
-            let pulls = (facts.kind, kind) == (Kind::ControlPlane, RolloutStep::Restart);
-            let text = waits.unwrap_or_else(|| match pulls {
-                true => "machines pull the images that they lack".to_owned(),
-                false => format!("{name} is next"),
-            });
+            let text = waits.unwrap_or_else(|| format!("{name} is next"));
             (RolloutStep::Pull, text, None)
         }
     }

@@ -51,7 +51,7 @@ fn three_machines(runs: &str, differs: &Value) -> (String, u8) {
 fn an_argument_is_told_as_once_it_is_applied() {
     let argument = json!({"apiServer": {"extraArgs": [{"name": "v", "value": "4"}]}});
     let (text, code) = three_machines(minimal::VERSION, &argument);
-    let expected = "ControlPlane clusters/prod: new files reach one machine after another\n  \
+    let expected = "ControlPlane clusters/prod: one machine after another changes in place\n  \
                     cp-1  outdated, next: restart kube-apiserver\n  \
                     cp-2  outdated: restart kube-apiserver\n  \
                     cp-3  outdated: restart kube-apiserver\n\
@@ -111,7 +111,7 @@ fn what_needs_no_restart_what_needs_a_boot_and_who_is_asked_is_told() {
 #[test]
 fn an_upgrade_is_told_by_its_first_release_and_by_all_that_clients_notice() {
     let (text, code) = three_machines("v1.36.8", &json!({"version": minimal::VERSION}));
-    let headline = "new files reach one machine after another, v1.36.8 to v1.37.1\n";
+    let headline = "one machine after another changes in place, v1.36.8 to v1.37.1\n";
     assert!(text.contains(headline), "{text}");
     let first = "cp-1  outdated, next: stop kube-apiserver, restart etcd, restart kube-apiserver\n";
     assert!(text.contains(first), "{text}");
@@ -126,7 +126,7 @@ fn an_upgrade_is_told_by_its_first_release_and_by_all_that_clients_notice() {
 fn a_kubelet_that_somebody_has_yet_to_install_is_told() {
     let source = json!({"url": null, "manual": {}});
     let manual = json!({"version": minimal::VERSION, "kubelet": {"source": source}});
-    let rolling = "new files reach one machine after another, v1.37.0 to v1.37.1";
+    let rolling = "one machine after another changes in place, v1.37.0 to v1.37.1";
     for (runs, headline, after, code) in [
         ("v1.37.0", rolling, "after that, ", 1),
         // Only the kubelet is left.

@@ -122,7 +122,7 @@ fn restarted(
             None => Failure::NodeNotReady,
             Some(_) => Failure::OtherKubelet,
         }),
-        (None, None) => waits("its kubelet has restarted, and its Node has yet to say so"),
+        (None, None) => waits("its agent is done, and its Node has yet to say so"),
     }
 }
 
@@ -155,7 +155,7 @@ fn begun(
 pub fn progress(entry: &ChangingWorker) -> String {
     let step = match entry.step {
         WorkerStep::Drain => "is being drained",
-        WorkerStep::Kubelet => "its kubelet restarts",
+        WorkerStep::Kubelet => "is being changed",
         WorkerStep::Settle => "its Node has to stay Ready for a minute",
         WorkerStep::Uncordon => "takes pods again",
     };
