@@ -58,13 +58,13 @@ describe current
     --baseline-rustdoc "$work/baseline.json" --current-rustdoc "$work/current.json" 2>&1 | tee "$work/findings" || true
 grep -q '^ *Checked ' "$work/findings"
 
-# As in Kubernetes, the API may gain optional fields, reasons and events. Nothing else may break.
+# As in Kubernetes, the API may gain optional fields, formats of user data, reasons and events. Nothing else may break.
 awk '/^--- / { lint = $3; next }
     /^Failed in:/ { listed = 1; next }
     !/^  [^ ]/ { listed = 0 }
     !listed { next }
     lint == "constructible_struct_adds_field:" && / in src\/seedbed_api\// { next }
-    lint == "enum_variant_added:" && $2 ~ /^(Event)?Reason:/ { next }
+    lint == "enum_variant_added:" && $2 ~ /^((Event)?Reason|MachineConfigFormat):/ { next }
     { print "breaks programs:", lint, $0; broken = 1 }
     END { exit broken }' "$work/findings"
-echo "nothing breaks; only fields of the custom resources, reasons and events are new"
+echo "nothing breaks; only fields and formats of the custom resources, reasons and events are new"

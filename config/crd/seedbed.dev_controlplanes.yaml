@@ -55,6 +55,94 @@ spec:
           spec:
             description: The control plane of one cluster.
             properties:
+              addons:
+                description: Manifests for the workload cluster, such as its network plugin, applied in order. Their objects are never deleted.
+                items:
+                  description: Manifests that the operator applies to the workload cluster. Set either `content` or `contentFrom`.
+                  properties:
+                    content:
+                      description: Objects as YAML documents, as for `kubectl apply`.
+                      maxLength: 262144
+                      type: string
+                    contentFrom:
+                      description: The same from a Secret or ConfigMap in the same namespace, as text or compressed with gzip.
+                      properties:
+                        configMapKeyRef:
+                          description: A key of a ConfigMap.
+                          properties:
+                            key:
+                              description: Key in its data.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                              x-kubernetes-validations:
+                              - message: "key must be a key of the object's data: letters, digits, '-', '_' and '.'"
+                                rule: self.matches('^[-._a-zA-Z0-9]+$')
+                            name:
+                              description: Name of the object.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                              x-kubernetes-validations:
+                              - message: "name must be the name of an object in the same namespace: lower-case letters, digits, '-' and '.'"
+                                rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+                          required:
+                          - key
+                          - name
+                          type: object
+                        secretKeyRef:
+                          description: A key of a Secret.
+                          properties:
+                            key:
+                              description: Key in its data.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                              x-kubernetes-validations:
+                              - message: "key must be a key of the object's data: letters, digits, '-', '_' and '.'"
+                                rule: self.matches('^[-._a-zA-Z0-9]+$')
+                            name:
+                              description: Name of the object.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                              x-kubernetes-validations:
+                              - message: "name must be the name of an object in the same namespace: lower-case letters, digits, '-' and '.'"
+                                rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+                          required:
+                          - key
+                          - name
+                          type: object
+                      type: object
+                      x-kubernetes-validations:
+                      - message: contentFrom must have secretKeyRef or configMapKeyRef, and not both; keep one
+                        rule: has(self.secretKeyRef) != has(self.configMapKeyRef)
+                    name:
+                      description: Name in the status and in messages.
+                      maxLength: 63
+                      minLength: 1
+                      type: string
+                      x-kubernetes-validations:
+                      - message: "name must be a label value: letters, digits, '-', '_' and '.', beginning and ending with a letter or digit"
+                        rule: self.matches('^[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$')
+                    policy:
+                      description: "OnChange: apply the objects whenever the content changes. Once: create those that are missing, and then leave them to\nanother tool. Default OnChange."
+                      enum:
+                      - OnChange
+                      - Once
+                      - null
+                      type: string
+                  required:
+                  - name
+                  type: object
+                  x-kubernetes-validations:
+                  - message: content or contentFrom must be given, and not both; keep one
+                    rule: has(self.content) != has(self.contentFrom)
+                maxItems: 32
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
               agent:
                 description: The agent that reports and updates the files of control-plane machines.
                 properties:
@@ -487,6 +575,26 @@ spec:
                     maximum: 65535.0
                     minimum: 1.0
                     type: integer
+                  virtualIP:
+                    description: "`{}`: the machines share `host`, so that no load balancer is needed. Needs agents, and one layer-2 network."
+                    properties:
+                      address:
+                        description: "A free address in the machines' network. Default: `endpoint.host`; required if that is a name."
+                        maxLength: 45
+                        minLength: 1
+                        type: string
+                        x-kubernetes-validations:
+                        - message: address must be an IP address at which others reach the machine, not an unspecified, loopback, multicast or link-local one; write it as 192.168.10.11
+                          rule: isIP(self) && ip.isCanonical(self) && ip(self).isGlobalUnicast()
+                      interface:
+                        description: "Network interface that gets it. Default: the one that has the machine's `address`."
+                        maxLength: 15
+                        minLength: 1
+                        type: string
+                        x-kubernetes-validations:
+                        - message: "interface must be a label value: letters, digits, '-', '_' and '.', beginning and ending with a letter or digit"
+                          rule: self.matches('^[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$')
+                    type: object
                 required:
                 - host
                 type: object
@@ -977,12 +1085,86 @@ spec:
                     - path
                     x-kubernetes-list-type: map
                   format:
-                    description: "Format of the user data. CloudConfig: cloud-init's `#cloud-config`. Ignition: Ignition 3.\nDefault CloudConfig."
+                    description: "Format of the user data. CloudConfig: cloud-init's `#cloud-config`. Ignition: Ignition 3. Script: a shell script,\nwhich `seedbed deliver` runs on machines that have booted already. Default CloudConfig."
                     enum:
                     - CloudConfig
                     - Ignition
+                    - Script
                     - null
                     type: string
+                  installation:
+                    description: "`{}`: the first boot installs containerd, runc, CNI plugins and the kubelet where they are missing. Implies\n`osPreparation`. Default: the operating system's image has them."
+                    properties:
+                      cniPlugins:
+                        description: "The reference CNI plugins: an archive of binaries."
+                        properties:
+                          sha256:
+                            additionalProperties:
+                              maxLength: 64
+                              pattern: ^[0-9a-f]{64}$
+                              type: string
+                            description: "SHA-256 of the file by architecture, such as `amd64`. Default: those of the official release, which also fit a mirror."
+                            maxProperties: 8
+                            type: object
+                            x-kubernetes-validations:
+                            - message: each key of sha256 must be an architecture, such as amd64 or arm64
+                              rule: self.all(k, k in ['amd64', 'arm64', 'ppc64le', 's390x', 'x86_64', 'aarch64'])
+                          template:
+                            description: "URL with the placeholders `{version}`, without a `v`, and `{architecture}`. Default: the official release."
+                            maxLength: 1024
+                            minLength: 1
+                            type: string
+                            x-kubernetes-validations:
+                            - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
+                              rule: self.matches('^https://[!-~]+$')
+                        type: object
+                      containerd:
+                        description: "containerd: an archive with the folder `bin`."
+                        properties:
+                          sha256:
+                            additionalProperties:
+                              maxLength: 64
+                              pattern: ^[0-9a-f]{64}$
+                              type: string
+                            description: "SHA-256 of the file by architecture, such as `amd64`. Default: those of the official release, which also fit a mirror."
+                            maxProperties: 8
+                            type: object
+                            x-kubernetes-validations:
+                            - message: each key of sha256 must be an architecture, such as amd64 or arm64
+                              rule: self.all(k, k in ['amd64', 'arm64', 'ppc64le', 's390x', 'x86_64', 'aarch64'])
+                          template:
+                            description: "URL with the placeholders `{version}`, without a `v`, and `{architecture}`. Default: the official release."
+                            maxLength: 1024
+                            minLength: 1
+                            type: string
+                            x-kubernetes-validations:
+                            - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
+                              rule: self.matches('^https://[!-~]+$')
+                        type: object
+                      runc:
+                        description: "runc: the binary."
+                        properties:
+                          sha256:
+                            additionalProperties:
+                              maxLength: 64
+                              pattern: ^[0-9a-f]{64}$
+                              type: string
+                            description: "SHA-256 of the file by architecture, such as `amd64`. Default: those of the official release, which also fit a mirror."
+                            maxProperties: 8
+                            type: object
+                            x-kubernetes-validations:
+                            - message: each key of sha256 must be an architecture, such as amd64 or arm64
+                              rule: self.all(k, k in ['amd64', 'arm64', 'ppc64le', 's390x', 'x86_64', 'aarch64'])
+                          template:
+                            description: "URL with the placeholders `{version}`, without a `v`, and `{architecture}`. Default: the official release."
+                            maxLength: 1024
+                            minLength: 1
+                            type: string
+                            x-kubernetes-validations:
+                            - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
+                              rule: self.matches('^https://[!-~]+$')
+                        type: object
+                    type: object
                   osPreparation:
                     description: "Also configure kernel modules, sysctls, the kubelet's unit and containerd. Default false: the\noperating system's image has them."
                     type: boolean
@@ -1146,6 +1328,14 @@ spec:
                       maxItems: 32
                       type: array
                       x-kubernetes-list-type: atomic
+                    providerID:
+                      description: The Node's `spec.providerID`, by which a cloud provider or an autoscaler knows the machine. A Node keeps its first one.
+                      maxLength: 512
+                      minLength: 1
+                      type: string
+                      x-kubernetes-validations:
+                      - message: providerID must have only letters, digits and -_.:/=+@(), for example aws:///eu-west-1a/i-0abc
+                        rule: self.matches('^[-A-Za-z0-9_.:/=+@()]+$')
                     resolvConf:
                       description: "`resolvConf` of the kubelet, for example `/run/systemd/resolve/resolv.conf`."
                       maxLength: 1024
@@ -1154,6 +1344,18 @@ spec:
                       x-kubernetes-validations:
                       - message: resolvConf must be an absolute path without '..', '//' and a trailing '/', for example /etc/example
                         rule: self == '/' || (self.matches('^(/[^/]+)+$') && !self.matches('/\\.\\.?(/|$)'))
+                    ssh:
+                      description: How `seedbed deliver` and `seedbed reset` reach the machine.
+                      properties:
+                        destination:
+                          description: "`[user@]host`, or an alias of your SSH configuration. Default: `address`, else `name`."
+                          maxLength: 255
+                          minLength: 1
+                          type: string
+                          x-kubernetes-validations:
+                          - message: destination must be [user@]host or an alias of your SSH configuration, for example ubuntu@192.168.10.11
+                            rule: self.matches('^[A-Za-z0-9_][-A-Za-z0-9_.:/@]*$')
+                      type: object
                     taints:
                       description: "Taints of the Node. Absent: those of the ControlPlane; `[]`: none."
                       items:
@@ -1616,6 +1818,35 @@ spec:
               observedGeneration: -1
             description: Observed state of the control plane.
             properties:
+              addons:
+                description: One row per addon.
+                items:
+                  description: What has become of an addon.
+                  properties:
+                    hash:
+                      description: "Hash of the content that was last applied whole. Absent: none was."
+                      maxLength: 64
+                      type: string
+                    message:
+                      description: Why the present content is not applied.
+                      maxLength: 4096
+                      type: string
+                    name:
+                      description: Name of the addon.
+                      maxLength: 63
+                      type: string
+                    objects:
+                      description: Number of objects in that content.
+                      format: int32
+                      type: integer
+                  required:
+                  - name
+                  type: object
+                maxItems: 32
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
               apiServerVersion:
                 description: "Version that all API servers run already, while `version` waits for kubelets that have yet to get their settings of it.\nAn earlier minor release is refused from then on."
                 maxLength: 32
@@ -2023,10 +2254,28 @@ spec:
                 description: Label selector of the machine-config Secrets, for the scale subresource.
                 maxLength: 1024
                 type: string
+              selfHosted:
+                description: The operator runs in the cluster of this control plane.
+                type: boolean
               version:
                 description: "Version that all machines run: their API servers, not their kubelets. While an upgrade is under way, some run a later\none."
                 maxLength: 32
                 type: string
+              virtualIP:
+                description: "Who has `endpoint.virtualIP`. Absent: nobody, or it is unknown."
+                properties:
+                  machine:
+                    description: The machine that holds it.
+                    maxLength: 63
+                    type: string
+                  since:
+                    description: Since when, by that machine's clock, RFC 3339.
+                    format: date-time
+                    maxLength: 40
+                    type: string
+                required:
+                - machine
+                type: object
             type: object
         required:
         - spec

@@ -262,6 +262,18 @@ pub struct Machine {
     #[schemars(range(min = 1, max = 65535))]
     #[x_kube(validation = rules::bind_port())]
     pub bind_port: Option<i32>,
+    /// The Node's `spec.providerID`, by which a cloud provider or an autoscaler knows the machine. A Node keeps its first one.
+    #[serde(
+        default,
+        rename = "providerID",
+        skip_serializing_if = "Option::is_none"
+    )]
+    #[schemars(length(min = 1, max = 512))]
+    #[x_kube(validation = rules::provider_id())]
+    pub provider_id: Option<String>,
+    /// How `seedbed deliver` and `seedbed reset` reach the machine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ssh: Option<super::Ssh>,
 }
 
 /// Certificates and keys.

@@ -6,8 +6,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Agent, Arg, Certificates, Component, ControlPlaneStatus, FreeForm, HostPathMount, Machine,
-    MachineConfig, NodeKubelet, Patch, Rollout, rules,
+    Addon, Agent, Arg, Certificates, Component, ControlPlaneStatus, FreeForm, HostPathMount,
+    Machine, MachineConfig, NodeKubelet, Patch, Rollout, VirtualIp, rules,
 };
 
 /// The control plane of one cluster.
@@ -133,6 +133,11 @@ pub struct ControlPlaneSpec {
     /// CoreDNS.
     #[serde(default, rename = "coreDNS", skip_serializing_if = "Option::is_none")]
     pub core_dns: Option<CoreDns>,
+    /// Manifests for the workload cluster, such as its network plugin, applied in order. Their objects are never deleted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 32))]
+    #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
+    pub addons: Option<Vec<Addon>>,
     /// The agent that reports and updates the files of control-plane machines.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agent: Option<Agent>,
@@ -187,6 +192,9 @@ pub struct Endpoint {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 65535))]
     pub port: Option<i32>,
+    /// `{}`: the machines share `host`, so that no load balancer is needed. Needs agents, and one layer-2 network.
+    #[serde(default, rename = "virtualIP", skip_serializing_if = "Option::is_none")]
+    pub virtual_ip: Option<VirtualIp>,
 }
 
 /// Address ranges and DNS domain. Immutable.

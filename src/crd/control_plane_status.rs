@@ -6,7 +6,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
-use super::RolloutStatus;
+use super::{AddonStatus, RolloutStatus, VirtualIpStatus};
 
 /// Observed state of the control plane.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize, KubeSchema)]
@@ -50,6 +50,17 @@ pub struct ControlPlaneStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     pub endpoint: Option<String>,
+    /// Who has `endpoint.virtualIP`. Absent: nobody, or it is unknown.
+    #[serde(default, rename = "virtualIP", skip_serializing_if = "Option::is_none")]
+    pub virtual_ip: Option<VirtualIpStatus>,
+    /// The operator runs in the cluster of this control plane.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub self_hosted: Option<bool>,
+    /// One row per addon.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 32))]
+    #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
+    pub addons: Vec<AddonStatus>,
     /// Name of the EtcdCluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]

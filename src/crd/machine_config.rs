@@ -4,14 +4,14 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::rules;
+use super::{Installation, rules};
 
 /// Files and commands for the machines, and the format of the user data.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MachineConfig {
-    /// Format of the user data. CloudConfig: cloud-init's `#cloud-config`. Ignition: Ignition 3.
-    /// Default CloudConfig.
+    /// Format of the user data. CloudConfig: cloud-init's `#cloud-config`. Ignition: Ignition 3. Script: a shell script,
+    /// which `seedbed deliver` runs on machines that have booted already. Default CloudConfig.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub format: Option<MachineConfigFormat>,
     /// Additional files to write on the machine.
@@ -31,6 +31,10 @@ pub struct MachineConfig {
     /// operating system's image has them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub os_preparation: Option<bool>,
+    /// `{}`: the first boot installs containerd, runc, CNI plugins and the kubelet where they are missing. Implies
+    /// `osPreparation`. Default: the operating system's image has them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub installation: Option<Installation>,
     /// Maximum size of the user data in the Secret, in bytes. Seedbed does not publish larger ones. Default
     /// 786432, which leaves room for the rest of the Secret.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -47,6 +51,8 @@ pub enum MachineConfigFormat {
     CloudConfig,
     /// Ignition 3, as JSON.
     Ignition,
+    /// A POSIX shell script.
+    Script,
 }
 
 /// A file to write on the machine. Set either `content` or `contentFrom`.

@@ -5,6 +5,7 @@
 //! old objects. A new field goes into its kind, then `resolve`, then the one consumer, then
 //! `UPDATE=1 cargo test --test offline crds`.
 
+mod addon;
 mod agent;
 pub mod common;
 pub mod control_plane;
@@ -16,12 +17,14 @@ mod free_form;
 mod kubelet;
 pub mod machine_config;
 pub mod node_pool;
+mod reach;
 pub mod rollout;
 #[doc(hidden)]
 pub mod rules;
 mod schema;
 mod worker_rollout;
 
+pub use addon::{Addon, AddonPolicy, AddonStatus};
 pub use agent::Agent;
 pub use common::*;
 pub use control_plane::*;
@@ -33,6 +36,7 @@ pub use free_form::FreeForm;
 pub use kubelet::{KubeletImage, KubeletSource, KubeletUrl, ManualKubelet, NodeKubelet};
 pub use machine_config::*;
 pub use node_pool::*;
+pub use reach::{Download, Installation, Ssh, VirtualIp, VirtualIpStatus};
 pub use rollout::*;
 pub use worker_rollout::*;
 

@@ -198,6 +198,24 @@ pub struct Worker {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32))]
     pub patches: Option<Vec<Patch>>,
+    /// IP address of the Node. The kubelet's serving certificate then names no other, except those of this machine's argument
+    /// `node-ip`. Default: the kubelet chooses.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 45))]
+    #[x_kube(validation = rules::machine_address())]
+    pub address: Option<String>,
+    /// The Node's `spec.providerID`, by which a cloud provider or an autoscaler knows the machine. A Node keeps its first one.
+    #[serde(
+        default,
+        rename = "providerID",
+        skip_serializing_if = "Option::is_none"
+    )]
+    #[schemars(length(min = 1, max = 512))]
+    #[x_kube(validation = rules::provider_id())]
+    pub provider_id: Option<String>,
+    /// How `seedbed deliver` and `seedbed reset` reach the machine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ssh: Option<super::Ssh>,
 }
 
 /// Bootstrap tokens of a pool.

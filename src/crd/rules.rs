@@ -162,6 +162,21 @@ pub fn machine_address() -> Rule {
     )
 }
 
+pub(crate) fn provider_id() -> Rule {
+    rule(
+        "self.matches('^[-A-Za-z0-9_.:/=+@()]+$')",
+        "providerID must have only letters, digits and -_.:/=+@(), for example aws:///eu-west-1a/i-0abc",
+    )
+}
+
+/// `ssh` would take a leading dash for an option.
+pub(crate) fn ssh_destination() -> Rule {
+    rule(
+        "self.matches('^[A-Za-z0-9_][-A-Za-z0-9_.:/@]*$')",
+        "destination must be [user@]host or an alias of your SSH configuration, for example ubuntu@192.168.10.11",
+    )
+}
+
 pub fn unique_addresses() -> Rule {
     rule(
         "self.all(m, self.exists_one(n, n.address == m.address))",

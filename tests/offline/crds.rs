@@ -12,8 +12,7 @@ use seedbed::yaml::to_yaml;
 
 use crate::generated;
 
-/// Size limit of a CRD. `kubectl apply` copies the object into an annotation of at most 262,144 bytes, as JSON with escaped
-/// quotes.
+/// Size limit of a CRD as JSON. `kubectl apply` copies that into an annotation of at most 262,144 bytes.
 const LARGEST_CRD_BYTES: usize = 120 * 1024;
 
 /// Folders with a copy of every CRD.
@@ -42,7 +41,7 @@ fn stored_copies_are_those_of_the_types() {
 #[test]
 fn every_crd_fits_client_side_apply() {
     for crd in all_crds() {
-        let size = text(&crd).len();
+        let size = serde_json::to_vec(&crd).expect("a CRD is JSON").len();
         assert!(
             size <= LARGEST_CRD_BYTES,
             "{}: {size} bytes",

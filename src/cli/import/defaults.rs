@@ -110,6 +110,7 @@ fn plain() -> ControlPlaneSpec {
         endpoint: Some(Endpoint {
             host: "api.example.net".to_owned(),
             port: None,
+            virtual_ip: None,
         }),
         machines: vec![machine("plain".to_owned(), ADDRESS.to_owned())],
         ..empty()
@@ -132,6 +133,7 @@ pub(super) fn empty() -> ControlPlaneSpec {
         kubelet: None,
         kube_proxy: None,
         core_dns: None,
+        addons: None,
         agent: None,
         taints: None,
         patches: None,
@@ -151,6 +153,8 @@ pub(super) fn machine(name: String, address: String) -> Machine {
         name,
         address,
         failure_domain: None,
+        provider_id: None,
+        ssh: None,
         hostname: None,
         cri_socket: None,
         labels: None,

@@ -204,6 +204,7 @@ fn endpoint(given: &str, machines: &[Machine]) -> Endpoint {
     Endpoint {
         host: host.trim_matches(['[', ']']).to_owned(),
         port: (!is_common).then_some(port),
+        virtual_ip: None,
     }
 }
 

@@ -17,7 +17,11 @@ use serde_json::{Map, Value, json};
 const NONSENSE: &str = "\u{7}\u{2603} = {no";
 
 /// Fields that may have any text, by the end of their path, and the reason.
-const FREE: [(&str, &str); 4] = [
+const FREE: [(&str, &str); 5] = [
+    (
+        "addons[].content",
+        "a bad addon holds nothing up, and its row in the status names it",
+    ),
     ("extraEnvs[].value", "a variable may hold any text"),
     ("files[].content", "a file may hold any text"),
     (

@@ -383,12 +383,86 @@ spec:
                     - path
                     x-kubernetes-list-type: map
                   format:
-                    description: "Format of the user data. CloudConfig: cloud-init's `#cloud-config`. Ignition: Ignition 3.\nDefault CloudConfig."
+                    description: "Format of the user data. CloudConfig: cloud-init's `#cloud-config`. Ignition: Ignition 3. Script: a shell script,\nwhich `seedbed deliver` runs on machines that have booted already. Default CloudConfig."
                     enum:
                     - CloudConfig
                     - Ignition
+                    - Script
                     - null
                     type: string
+                  installation:
+                    description: "`{}`: the first boot installs containerd, runc, CNI plugins and the kubelet where they are missing. Implies\n`osPreparation`. Default: the operating system's image has them."
+                    properties:
+                      cniPlugins:
+                        description: "The reference CNI plugins: an archive of binaries."
+                        properties:
+                          sha256:
+                            additionalProperties:
+                              maxLength: 64
+                              pattern: ^[0-9a-f]{64}$
+                              type: string
+                            description: "SHA-256 of the file by architecture, such as `amd64`. Default: those of the official release, which also fit a mirror."
+                            maxProperties: 8
+                            type: object
+                            x-kubernetes-validations:
+                            - message: each key of sha256 must be an architecture, such as amd64 or arm64
+                              rule: self.all(k, k in ['amd64', 'arm64', 'ppc64le', 's390x', 'x86_64', 'aarch64'])
+                          template:
+                            description: "URL with the placeholders `{version}`, without a `v`, and `{architecture}`. Default: the official release."
+                            maxLength: 1024
+                            minLength: 1
+                            type: string
+                            x-kubernetes-validations:
+                            - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
+                              rule: self.matches('^https://[!-~]+$')
+                        type: object
+                      containerd:
+                        description: "containerd: an archive with the folder `bin`."
+                        properties:
+                          sha256:
+                            additionalProperties:
+                              maxLength: 64
+                              pattern: ^[0-9a-f]{64}$
+                              type: string
+                            description: "SHA-256 of the file by architecture, such as `amd64`. Default: those of the official release, which also fit a mirror."
+                            maxProperties: 8
+                            type: object
+                            x-kubernetes-validations:
+                            - message: each key of sha256 must be an architecture, such as amd64 or arm64
+                              rule: self.all(k, k in ['amd64', 'arm64', 'ppc64le', 's390x', 'x86_64', 'aarch64'])
+                          template:
+                            description: "URL with the placeholders `{version}`, without a `v`, and `{architecture}`. Default: the official release."
+                            maxLength: 1024
+                            minLength: 1
+                            type: string
+                            x-kubernetes-validations:
+                            - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
+                              rule: self.matches('^https://[!-~]+$')
+                        type: object
+                      runc:
+                        description: "runc: the binary."
+                        properties:
+                          sha256:
+                            additionalProperties:
+                              maxLength: 64
+                              pattern: ^[0-9a-f]{64}$
+                              type: string
+                            description: "SHA-256 of the file by architecture, such as `amd64`. Default: those of the official release, which also fit a mirror."
+                            maxProperties: 8
+                            type: object
+                            x-kubernetes-validations:
+                            - message: each key of sha256 must be an architecture, such as amd64 or arm64
+                              rule: self.all(k, k in ['amd64', 'arm64', 'ppc64le', 's390x', 'x86_64', 'aarch64'])
+                          template:
+                            description: "URL with the placeholders `{version}`, without a `v`, and `{architecture}`. Default: the official release."
+                            maxLength: 1024
+                            minLength: 1
+                            type: string
+                            x-kubernetes-validations:
+                            - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
+                              rule: self.matches('^https://[!-~]+$')
+                        type: object
+                    type: object
                   osPreparation:
                     description: "Also configure kernel modules, sysctls, the kubelet's unit and containerd. Default false: the\noperating system's image has them."
                     type: boolean
@@ -552,6 +626,14 @@ spec:
                       maxItems: 32
                       type: array
                       x-kubernetes-list-type: atomic
+                    providerID:
+                      description: The Node's `spec.providerID`, by which a cloud provider or an autoscaler knows the machine. A Node keeps its first one.
+                      maxLength: 512
+                      minLength: 1
+                      type: string
+                      x-kubernetes-validations:
+                      - message: providerID must have only letters, digits and -_.:/=+@(), for example aws:///eu-west-1a/i-0abc
+                        rule: self.matches('^[-A-Za-z0-9_.:/=+@()]+$')
                     resolvConf:
                       description: "`resolvConf` of the kubelet, for example `/run/systemd/resolve/resolv.conf`."
                       maxLength: 1024
@@ -560,6 +642,18 @@ spec:
                       x-kubernetes-validations:
                       - message: resolvConf must be an absolute path without '..', '//' and a trailing '/', for example /etc/example
                         rule: self == '/' || (self.matches('^(/[^/]+)+$') && !self.matches('/\\.\\.?(/|$)'))
+                    ssh:
+                      description: How `seedbed deliver` and `seedbed reset` reach the machine.
+                      properties:
+                        destination:
+                          description: "`[user@]host`, or an alias of your SSH configuration. Default: `address`, else `name`."
+                          maxLength: 255
+                          minLength: 1
+                          type: string
+                          x-kubernetes-validations:
+                          - message: destination must be [user@]host or an alias of your SSH configuration, for example ubuntu@192.168.10.11
+                            rule: self.matches('^[A-Za-z0-9_][-A-Za-z0-9_.:/@]*$')
+                      type: object
                     taints:
                       description: "Taints of the Node. Absent: those of the ControlPlane; `[]`: none."
                       items:

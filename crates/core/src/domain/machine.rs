@@ -145,6 +145,28 @@ pub struct UserFile {
     pub content: Zeroizing<Vec<u8>>,
 }
 
+impl UserFile {
+    /// Path of the script of `machineConfig.installation`. The first boot runs it, and no machine has it as a file.
+    pub(crate) const INSTALLATION: &str = "/etc/seedbed/first-boot/install.sh";
+    /// Paths of files that follow from other fields of the spec. They travel with the user's files.
+    pub(crate) const DERIVED: [&str; 2] = [Self::INSTALLATION, "/etc/seedbed/virtual-ip.json"];
+
+    pub(crate) fn derived(path: &str, content: String) -> Self {
+        Self {
+            path: path.to_owned(),
+            mode: 0o600,
+            owner: "root:root".to_owned(),
+            content: content.into_bytes().into(),
+        }
+    }
+
+    /// Whether it follows from another field than `machineConfig.files`.
+    #[doc(hidden)]
+    pub fn is_derived(&self) -> bool {
+        Self::DERIVED.contains(&self.path.as_str())
+    }
+}
+
 impl fmt::Debug for UserFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("UserFile")

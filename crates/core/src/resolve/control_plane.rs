@@ -15,6 +15,7 @@ mod patches;
 mod profile;
 mod rollout;
 mod version;
+mod virtual_ip;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -106,6 +107,11 @@ fn resolve_for(
     let mut checker = Checker::default();
     let mut resolved = control_plane(&mut checker, object, inputs, &mut versions);
     if let Some(control_plane) = &mut resolved {
+        virtual_ip::complete(&mut checker, &object.spec, control_plane);
+        let config = object.spec.machine_config.as_ref();
+        let source = control_plane.kubelet_source.as_ref();
+        let script = fields::installation(&mut checker, config, source, control_plane.version);
+        control_plane.files.extend(script);
         profile::complete(control_plane);
         profile::check(&mut checker, control_plane);
         arguments::check(&mut checker, control_plane);

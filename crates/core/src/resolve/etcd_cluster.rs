@@ -72,12 +72,11 @@ fn cluster(
     no_ca_keys(checker, spec.certificates.as_ref());
     let kubelet = fields::kubelet(checker, spec.kubelet.as_ref());
     fields::finds_static_pods(checker, &kubelet);
-    let config = fields::machine_config(
-        checker,
-        "spec.machineConfig",
-        spec.machine_config.as_ref(),
-        contents,
-    );
+    let given = spec.machine_config.as_ref();
+    let mut config = fields::machine_config(checker, "spec.machineConfig", given, contents);
+    let newest = versions::newest_of(*versions::supported_minors().last()?)?;
+    let installation = fields::installation(checker, given, None, newest);
+    config.files.extend(installation);
     let agent = fields::agent(checker, spec.agent.as_ref(), &inventory);
     let rollout = rollout(checker, spec);
     let listed = spec.machines.len();
@@ -184,6 +183,7 @@ fn only_etcd(checker: &mut Checker, machines: &[crd::Machine]) {
             ("taints", machine.taints.is_some()),
             ("caDirectories", machine.ca_directories.is_some()),
             ("bindPort", machine.bind_port.is_some()),
+            ("providerID", machine.provider_id.is_some()),
         ];
         for (field, _) in given.into_iter().filter(|(_, given)| *given) {
             let path = format!("spec.machines[{}].{field}", machine.name);

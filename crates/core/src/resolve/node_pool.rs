@@ -109,11 +109,14 @@ fn node_pool(
     fields::lay_over(&mut cluster.kubelet, kubelet);
     let server_tls_bootstrap =
         server_tls_bootstrap(&mut cluster.kubelet, spec.server_tls_bootstrap);
-    let inherited = cluster.kubelet_source.take();
-    cluster.kubelet_source = kubelet_source.or(inherited).filter(|_| agent.is_some());
+    let source = kubelet_source.or(cluster.kubelet_source.take());
+    let given = spec.machine_config.as_ref();
+    let installation = fields::installation(checker, given, source.as_ref(), cluster.version);
+    cluster.kubelet_source = source.filter(|_| agent.is_some());
     cluster.agent = agent;
     cluster.user_data_format = config.format;
     cluster.files = config.files;
+    cluster.files.extend(installation);
     cluster.pre_commands = config.pre_commands;
     cluster.post_commands = config.post_commands;
     cluster.os_preparation = config.os_preparation;

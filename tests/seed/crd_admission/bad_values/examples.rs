@@ -35,7 +35,7 @@ pub fn of(kind: &str) -> Vec<Value> {
         "EtcdCluster" => {
             let machine = json!({
                 "name": "etcd-1", "address": "198.18.0.41", "bindPort": 6443, "labels": {"disk": "ssd"},
-                "taints": taints(), "caDirectories": ["/etc/pki/tls/certs"],
+                "taints": taints(), "caDirectories": ["/etc/pki/tls/certs"], "providerID": "metal:///etcd-1",
             });
             let spec = json!({
                 "machines": [machine], "machineConfig": references(), "rollout": {"drain": "Minor"},
@@ -61,6 +61,7 @@ fn control_plane() -> Value {
         {"name": "cp-3", "address": "198.18.0.13"},
     ]);
     machines[0]["bindPort"] = json!(6443);
+    machines[0]["providerID"] = json!("metal:///cp-1");
     machines[0]["caDirectories"] = json!(["/etc/pki/tls/certs"]);
     machines[0]["labels"] = json!({"disk": "ssd"});
     machines[0]["taints"] = taints();
@@ -69,13 +70,18 @@ fn control_plane() -> Value {
     let mut etcd = members();
     etcd["nodeLoss"] = node_loss();
     minimal::three_machines(json!({"spec": {
+        "addons": [
+            {"name": "a", "content": "{}", "policy": "Once"},
+            {"name": "b", "contentFrom": {"secretKeyRef": {"name": "a", "key": "k"}}},
+            {"name": "c", "contentFrom": {"configMapKeyRef": {"name": "a", "key": "k"}}},
+        ],
         "agent": agent(),
         "apiServer": api_server,
         "certificates": certificates(),
         "clusterName": "prod",
         "controllerManager": component("kube-controller-manager"),
         "coreDNS": {"disabled": false, "imageRepository": "registry.k8s.io/coredns", "imageTag": "v1.14.6"},
-        "endpoint": {"port": 6443},
+        "endpoint": {"host": "api.example.net", "port": 6443, "virtualIP": {"address": "198.18.0.10", "interface": "eth0"}},
         "etcd": etcd,
         "imageRepository": "registry.k8s.io",
         "kubeProxy": {
@@ -120,10 +126,10 @@ fn etcd_cluster() -> Value {
 }
 
 fn node_pool() -> Value {
-    let mut worker = machine("w-1", "");
+    let mut worker = machine("w-1", "198.18.0.21");
     worker["labels"] = json!({"disk": "ssd"});
     worker["taints"] = taints();
-    json_patch::merge(&mut worker, &json!({"address": null}));
+    worker["providerID"] = json!("metal:///w-1");
     minimal::node_pool(json!({"spec": {
         "agent": agent(),
         "drain": {"timeout": "10m"},
@@ -173,6 +179,7 @@ fn machine(name: &str, address: &str) -> Value {
         "kubeletExtraArgs": args("v", "2"),
         "patches": patches(),
         "resolvConf": "/run/systemd/resolve/resolv.conf",
+        "ssh": {"destination": "ubuntu@host-1"},
     })
 }
 
@@ -248,9 +255,11 @@ fn patches() -> Value {
 }
 
 fn machine_config() -> Value {
+    let file = json!({"template": "https://mirror.example.net/{version}", "sha256": {"amd64": "0".repeat(64)}});
     json!({
         "files": [{"path": "/etc/a", "permissions": "0644", "owner": "root:root", "content": "a", "restart": ["kubelet"]}],
         "format": "CloudConfig",
+        "installation": {"containerd": file, "runc": file, "cniPlugins": file},
         "osPreparation": true,
         "postCommands": ["true"],
         "preCommands": ["true"],

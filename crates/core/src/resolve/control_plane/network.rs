@@ -140,7 +140,7 @@ fn families(checker: &mut Checker, services: &[Cidr], pods: &[Cidr], inventory: 
     }
 }
 
-fn outside(
+pub(super) fn outside(
     checker: &mut Checker,
     path: &str,
     address: &IpAddr,

@@ -14,6 +14,7 @@ mod external;
 mod feature_gates;
 mod ip_families;
 mod patches;
+mod reach;
 mod settings;
 mod suggestions;
 mod upgrade;

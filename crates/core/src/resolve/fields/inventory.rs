@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::Taint;
 
 use super::{
     Checker, absolute_path, address, allowed_args, args, args_find_static_pods, cri_socket,
-    label_value, labels, machine_name, patches, taints,
+    label_value, labels, machine_name, patches, provider_id, taints,
 };
 use crate::crd;
 use crate::crd::PatchTarget;
@@ -174,9 +174,11 @@ fn machine(checker: &mut Checker, given: &crd::Machine, inherited: &Inherited) -
     };
     let owner = ArgOwner::Kubelet;
     let own = given.kubelet_extra_args.as_ref();
-    let kubelet_extra_args = args(checker, &at("kubeletExtraArgs"), owner, own);
+    let mut kubelet_extra_args = args(checker, &at("kubeletExtraArgs"), owner, own);
     allowed_args(checker, &at("kubeletExtraArgs"), owner, &kubelet_extra_args);
     args_find_static_pods(checker, &at("kubeletExtraArgs"), &kubelet_extra_args);
+    let id = given.provider_id.as_deref();
+    provider_id(checker, &at("providerID"), id, &mut kubelet_extra_args);
     let (path, targets) = (at("patches"), inherited.targets);
     let own = patches(checker, &path, targets, given.patches.as_ref());
     Some(Machine {

@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::Taint;
 
 use super::text::qualified_name;
 use super::{Checker, absolute_path, label_value};
-use crate::crd::rules;
+use crate::crd::{Arg, rules};
 use crate::domain::{NodeName, show};
 
 /// Socket of the container runtime on machines that name none.
@@ -94,6 +94,47 @@ pub fn cri_socket(checker: &mut Checker, path: &str, given: Option<&str>) -> Str
         }
     }
     socket.to_owned()
+}
+
+/// Has a kubelet with these arguments of its own report `address`, unless they name one.
+pub(crate) fn default_node_ip(args: &mut Vec<Arg>, address: IpAddr) {
+    if !has_arg(args, "node-ip") {
+        args.push(Arg {
+            name: "node-ip".to_owned(),
+            value: address.to_string(),
+        });
+    }
+}
+
+/// Checks a machine's `providerID`, and adds it to the arguments of its kubelet.
+pub(crate) fn provider_id(
+    checker: &mut Checker,
+    path: &str,
+    given: Option<&str>,
+    args: &mut Vec<Arg>,
+) {
+    let Some(id) = given else { return };
+    let may_be = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.:/=+@()".contains(&byte);
+    if id.is_empty() || !id.bytes().all(may_be) {
+        let message = format!(
+            "{} is no provider ID; write it as aws:///eu-west-1a/i-0abc",
+            show(id)
+        );
+        checker.invalid(path, message);
+    }
+    if has_arg(args, "provider-id") {
+        let message = "is also set by provider-id in kubeletExtraArgs; remove that";
+        checker.invalid(path, message);
+    }
+    args.push(Arg {
+        name: "provider-id".to_owned(),
+        value: id.to_owned(),
+    });
+}
+
+/// Kubelets take `_` for `-` in names.
+fn has_arg(args: &[Arg], name: &str) -> bool {
+    args.iter().any(|arg| arg.name.replace('_', "-") == name)
 }
 
 /// Checks labels of a Node.

@@ -125,7 +125,9 @@ pub fn content_references(given: Option<&MachineConfig>) -> BTreeSet<ContentRef>
     sources.flat_map(source_references).collect()
 }
 
-fn source_references(source: &ContentSource) -> Vec<ContentRef> {
+/// The keys that a source names: one, if it is right.
+#[doc(hidden)]
+pub fn source_references(source: &ContentSource) -> Vec<ContentRef> {
     let reference = |kind, selector: &Option<KeySelector>| {
         selector.as_ref().map(|selector| ContentRef {
             kind,
@@ -172,7 +174,7 @@ pub fn machine_config(
         os_preparation: checker.or_default(
             &format!("{path}.osPreparation"),
             given.os_preparation,
-            false,
+            given.installation.is_some(),
         ),
         size_budget_bytes: usize::try_from(budget).unwrap_or_default(),
     }
@@ -226,6 +228,10 @@ fn files(
             break;
         }
         absolute_path(checker, &format!("{at}.path"), &file.path);
+        if UserFile::DERIVED.contains(&file.path.as_str()) {
+            let message = format!("{} is Seedbed's own; choose another path", show(&file.path));
+            checker.invalid(format!("{at}.path"), message);
+        }
         if !seen.insert(file.path.clone()) {
             let message = format!("{} is written twice; remove one", show(&file.path));
             checker.invalid(format!("{at}.path"), message);

@@ -9,6 +9,7 @@ mod certificates;
 mod component;
 mod etcd;
 mod forbidden;
+mod installation;
 mod inventory;
 mod known_flags;
 mod listening;
@@ -36,10 +37,14 @@ pub use component::{
 };
 pub use etcd::{apart_from_data, etcd_members};
 pub use forbidden::{allowed_args, allowed_envs};
+pub(crate) use installation::installation;
 pub use inventory::{Inherited, inventory, split};
 pub use known_flags::{inherited_kubelet, kubeadm_gate};
 pub use listening::listening;
 pub use machine::{CRI_SOCKET, address, cri_socket, labels, machine_name, taints};
+pub(crate) use machine::{default_node_ip, provider_id};
+#[doc(hidden)]
+pub use machine_config::source_references;
 pub use machine_config::{
     Content, ContentKind, ContentRef, MachineConfigFields, ReferencedData, Refusal,
     content_references, machine_config, user_files,

@@ -1,12 +1,15 @@
 //! The kubelet on machines with a Node: its settings, and the source of new releases for running machines.
 
+use std::collections::BTreeMap;
+
 use super::{Checker, absolute_path, kubelet};
 use crate::crd;
 use crate::crd::{KubeletImage, KubeletUrl, NodeKubelet};
 use crate::domain::{Kubelet, KubeletSource, show};
 
 /// Download URL of the official releases.
-const OFFICIAL: &str = "https://dl.k8s.io/release/{version}/bin/linux/{architecture}/kubelet";
+pub(super) const OFFICIAL: &str =
+    "https://dl.k8s.io/release/{version}/bin/linux/{architecture}/kubelet";
 
 /// Path of the kubelet in images, and on machines.
 const PROGRAM: &str = "/usr/bin/kubelet";
@@ -54,20 +57,30 @@ fn source_of(
 fn web_server(checker: &mut Checker, given: &KubeletUrl) -> KubeletSource {
     let at = format!("{PATH}.url.template");
     let template = checker.or_default(&at, given.template.clone(), OFFICIAL.to_owned());
+    let sha256 = given.sha256.clone().unwrap_or_default();
+    check_download(checker, &format!("{PATH}.url"), &template, &sha256);
+    KubeletSource::Url { template, sha256 }
+}
+
+/// Checks the fields `template` and `sha256` of the object at `path`.
+pub(super) fn check_download(
+    checker: &mut Checker,
+    path: &str,
+    template: &str,
+    sha256: &BTreeMap<String, String>,
+) {
     let rest = template.strip_prefix("https://").unwrap_or_default();
     if rest.is_empty() || !rest.bytes().all(|byte| byte.is_ascii_graphic()) {
-        let message = format!("{} is no URL; write it as {OFFICIAL}", show(&template));
-        checker.invalid(at, message);
+        let message = format!("{} is no URL; write it as {OFFICIAL}", show(template));
+        checker.invalid(format!("{path}.template"), message);
     }
-    let sha256 = given.sha256.clone().unwrap_or_default();
     let is_digit = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
     for hash in sha256.values() {
         if hash.len() != 64 || !hash.bytes().all(is_digit) {
             let message = format!("{} is no SHA-256; write it as sha256sum does", show(hash));
-            checker.invalid(format!("{PATH}.url.sha256"), message);
+            checker.invalid(format!("{path}.sha256"), message);
         }
     }
-    KubeletSource::Url { template, sha256 }
 }
 
 fn registry(checker: &mut Checker, given: &KubeletImage) -> KubeletSource {

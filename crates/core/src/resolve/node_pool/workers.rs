@@ -83,8 +83,19 @@ fn listed(
         checker.invalid("spec.machines", message);
     }
     let mut seen = BTreeSet::new();
+    let mut addresses = BTreeMap::new();
     let mut workers = Vec::new();
     for machine in machines {
+        if let Some(address) = &machine.address
+            && let Some(other) = addresses.insert(address, &machine.name)
+        {
+            let message = format!(
+                "{} is also the address of {}; give each machine its own",
+                show(address),
+                show(other)
+            );
+            checker.invalid(format!("spec.machines[{}].address", machine.name), message);
+        }
         if !seen.insert(machine.name.as_str()) {
             let message = format!(
                 "{} is the name of two machines; rename one",
@@ -152,8 +163,14 @@ fn worker(
     };
     let (path, owner) = (at("kubeletExtraArgs"), ArgOwner::Kubelet);
     let own = given.kubelet_extra_args.as_ref();
-    let kubelet_extra_args = fields::args(checker, &path, owner, own);
+    let mut kubelet_extra_args = fields::args(checker, &path, owner, own);
     fields::allowed_args(checker, &path, owner, &kubelet_extra_args);
+    let id = given.provider_id.as_deref();
+    fields::provider_id(checker, &at("providerID"), id, &mut kubelet_extra_args);
+    let address = given.address.as_deref();
+    if let Some(address) = address.and_then(|text| fields::address(checker, &at("address"), text)) {
+        fields::default_node_ip(&mut kubelet_extra_args, address);
+    }
     let own = patches(checker, &at("patches"), given.patches.as_ref());
     Some(Worker {
         name: Some(name?),
