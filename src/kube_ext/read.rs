@@ -7,6 +7,7 @@ use std::borrow::Cow;
 
 use jiff::Timestamp;
 use k8s_openapi::api::certificates::v1::CertificateSigningRequest;
+use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, ObjectMeta};
 use kube::api::{GetParams, ListParams};
@@ -39,6 +40,7 @@ impl Foreign for CertificateSigningRequest {}
 impl Foreign for ConfigMap {}
 impl Foreign for ControlPlane {}
 impl Foreign for EtcdCluster {}
+impl Foreign for Lease {}
 impl Foreign for NodePool {}
 impl Foreign for Pod {}
 impl Foreign for Secret {}

@@ -1,13 +1,15 @@
-//! Whether a controller manager or a scheduler leads: the leader renews a Lease.
+//! Whether a controller manager or a scheduler leads, and who has the virtual IP: each renews a Lease.
 
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::core::PartialObjectMeta;
 use kube::{Api, Client};
 
 use super::client::CALL_DEADLINE;
-use crate::domain::sha256_hex;
+use crate::crd::VirtualIpStatus;
+use crate::domain::{NodeName, rfc3339, sha256_hex};
 use crate::kube_ext::call::within;
 use crate::kube_ext::read::get_opt;
+use crate::machine::virtual_ip::LEASE;
 
 /// A value that changes whenever the leader of a component, such as `kube-scheduler`, renews its Lease. `None`: there is no
 /// Lease, or it cannot be read.
@@ -16,4 +18,16 @@ pub async fn lease_version(client: &Client, component: &str) -> Option<String> {
     let lease = within(CALL_DEADLINE, get_opt(&api, component)).await;
     // Hashed, because an API server may return any text of any length.
     Some(sha256_hex(lease.ok()??.metadata.resource_version?))
+}
+
+/// Who has the virtual IP. `None`: no machine has, or the Lease cannot be read.
+pub(crate) async fn virtual_ip(client: &Client) -> Option<VirtualIpStatus> {
+    let api: Api<Lease> = Api::namespaced(client.clone(), "kube-system");
+    let lease = within(CALL_DEADLINE, get_opt(&api, LEASE)).await;
+    let lease = lease.ok()??.spec?;
+    let holder = lease.holder_identity.filter(|name| name.len() <= 63);
+    Some(VirtualIpStatus {
+        machine: holder?.parse::<NodeName>().ok()?.to_string(),
+        since: lease.acquire_time.map(|time| rfc3339(time.0)),
+    })
 }

@@ -12,6 +12,8 @@
 //! Before static pods restart with other images, kubelets pull these (`prepull`). Between two machines, every API server has to
 //! accept writes (`writes`), and a controller manager and a scheduler have to lead (`leaders`).
 //!
+//! `addon_client` applies the manifests of users.
+//!
 //! This module never deletes an object that kubeadm would make, not even those of an addon that was disabled later. Nor does
 //! kubeadm. The operator never makes Secret `kubeadm-certs`, because machines get their keys by machine config, but a person
 //! may ask for it (`upload_certs`). [`Desired::live_wins`] names the fields that people may edit in the workload cluster.
@@ -19,6 +21,7 @@
 //!
 //! The objects and marks themselves are built in `seedbed_core::workload`, which this module re-exports.
 
+mod addon_client;
 mod apply;
 pub mod client;
 mod drain;
@@ -33,6 +36,7 @@ mod tokens;
 mod upload_certs;
 mod writes;
 
+pub(crate) use addon_client::AddonClient;
 pub use apply::{Applied, ApplyProblem, apply, refused_workload};
 pub use client::{
     ClientError, Readiness, ask, connect, connect_to, listens, readyz, served_version,
@@ -41,6 +45,7 @@ pub use client::{
 pub use drain::pods_on;
 pub use drain::{Drained, cordon, drain, note, remove_node, undo_drain, vacate};
 pub use leaders::lease_version;
+pub(crate) use leaders::virtual_ip;
 pub use nodes::{
     controller_managers_run_with, kubelet_versions, labelled_nodes, mark_nodes, node, node_names,
     nodes, unread_nodes,

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+#[path = "../../fuzz/targets/addons.rs"]
+mod addons;
 #[path = "../../fuzz/targets/agent_report.rs"]
 mod agent_report;
 #[path = "../../fuzz/targets/agent_requests.rs"]
@@ -39,7 +41,8 @@ mod values;
 
 type Target = (&'static str, fn(&[u8]));
 
-const TARGETS: [Target; 14] = [
+const TARGETS: [Target; 15] = [
+    ("addons", addons::run),
     ("agent_report", agent_report::run),
     ("agent_requests", agent_requests::run),
     ("keys", keys::run),
@@ -111,8 +114,8 @@ macro_rules! replays {
 }
 
 replays! {
-    agent_report agent_requests keys kubeadm_configs kubeconfigs ledger machine members nodes objects patches requests
-    signed values
+    addons agent_report agent_requests keys kubeadm_configs kubeconfigs ledger machine members nodes objects patches
+    requests signed values
 }
 
 #[test]

@@ -4,6 +4,7 @@
 //! The seed is also the workload cluster: a ControlPlane with one machine has its address and its CA. No kubelet runs, but the
 //! tests request certificates like one. `tests/e2e` has real machines.
 
+mod addons;
 mod cluster;
 mod crashes;
 mod endings;

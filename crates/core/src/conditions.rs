@@ -65,6 +65,8 @@ types! {
     NODES_READY = "NodesReady"
     /// The object is paused.
     PAUSED = "Paused"
+    /// Every entry of `spec.addons` is applied to the workload cluster. Only with addons.
+    ADDONS_APPLIED = "AddonsApplied"
 }
 
 /// Longest message that metav1 allows, in bytes.
@@ -198,6 +200,9 @@ reasons! {
     RolloutHeld
     /// A change has failed on a machine, and reaches no other one until you change the spec or try again.
     RolloutFailed
+    /// An addon cannot be read, or the workload cluster refuses one of its objects. The operator keeps trying, and goes on
+    /// with everything else.
+    AddonFailed
 }
 
 impl Reason {

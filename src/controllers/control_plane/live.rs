@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::controllers::machine_secrets::plan::Revisions;
-use crate::crd::ControlPlane as ControlPlaneObject;
+use crate::crd::{AddonStatus, ControlPlane as ControlPlaneObject, VirtualIpStatus};
 use crate::domain::{KubeVersion, Machine, NodeName};
 use crate::machine::KnownRevisions;
 use crate::objects::names;
@@ -43,6 +43,12 @@ pub struct Live {
     pub leaderless: Option<String>,
     /// Nodes of deleted pools that are being removed, with what each waits for.
     pub leaving: Vec<String>,
+    /// Who has the virtual IP.
+    pub virtual_ip: Option<VirtualIpStatus>,
+    /// The row of each addon.
+    pub addons: Vec<AddonStatus>,
+    /// The operator runs in this cluster.
+    pub is_self_hosted: bool,
     /// What went wrong in the workload cluster, for people.
     pub problems: Vec<String>,
 }

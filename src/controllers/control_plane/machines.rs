@@ -167,8 +167,8 @@ async fn render(
 ) -> Result<Option<MachineSpec>, Error> {
     let mut observed = observe(Arc::clone(object), context).await?;
     let mut resolved = resolved.clone();
-    resolved.control_plane.files =
-        user_files(object.spec.machine_config.as_ref(), &observed.contents);
+    let files = user_files(object.spec.machine_config.as_ref(), &observed.contents);
+    resolved.control_plane.files.extend(files);
     let stored = ControlPlaneSecrets::new(&mut resolved, &mut observed)?;
     let render = || stored.machine(machine, context.clock.now());
     let desired = context.load.compute(&**object, render).await;

@@ -1,6 +1,6 @@
 //! What the operator remembers of a ControlPlane between reconciles.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -42,9 +42,22 @@ pub struct Memory {
     pub pulled: Expiring<Vec<(NodeName, String)>>,
     /// Versions of the controller manager's and the scheduler's Lease, since each was last seen to change.
     pub leases: [Expiring<String>; 2],
+    /// By the name of the addon.
+    pub addons: Expiring<BTreeMap<String, AddonAttempt>>,
     /// The copies of its keys.
     pub kept: kept::Memory,
     pub status: StatusChange,
+}
+
+/// How far the content of an addon with this hash has come.
+#[derive(Clone, Default)]
+pub struct AddonAttempt {
+    pub hash: String,
+    /// Indices of the objects that are applied.
+    pub applied: BTreeSet<usize>,
+    pub failures: u32,
+    /// On the monotonic clock.
+    pub not_before: Duration,
 }
 
 /// The context of a ControlPlane's reconcile.

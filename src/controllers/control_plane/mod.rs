@@ -5,6 +5,8 @@
 //! wrong, the stages run with the last published one.
 
 mod act;
+mod addon_rows;
+mod addons;
 mod etcd;
 mod images;
 mod leaders;
@@ -45,7 +47,8 @@ use super::unchanged::Unchanged;
 use super::write_status::write_status;
 use crate::controllers::fair_limit::Permit;
 use crate::crd::ControlPlane;
-use crate::domain::NodeName;
+use crate::domain::{NodeName, UserFile};
+use crate::kube_ext::kubeconfig;
 use crate::own_image::HasAgent as _;
 use crate::resolve::control_plane::{Inputs, Resolved, resolve};
 
@@ -118,7 +121,7 @@ async fn prepare(
         None => publish::publish(&mut resolved, observed, &inputs, context).await,
     };
     // Do not keep the users' files in memory while waiting for machines.
-    resolved.control_plane.files = Vec::new();
+    resolved.control_plane.files.retain(UserFile::is_derived);
     match published {
         Ok((unchanged, to_release)) => Ok(Ok(Prepared {
             resolved,
@@ -152,6 +155,11 @@ async fn look_after(
     };
     let mut live = probe_machines(&published, &prepared.to_release, permit).await?;
     let rollout = Box::pin(roll_out(&published, &mut live, permit)).await?;
+    if object.spec.addons.is_some() {
+        let applied = Box::pin(addons::apply(&published, &live));
+        live.addons = permit.while_waiting(applied).await;
+    }
+    live.is_self_hosted = kubeconfig::is_of_own_cluster(&found.trust.ca_pem);
     let (memory, now) = (&context.memory.machines, context.clock.monotonic());
     let age = found.agents.as_ref().map(|_| memory.age_of_reports(now));
     let longest = requeue::longest(age.unwrap_or_default());

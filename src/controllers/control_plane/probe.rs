@@ -87,6 +87,10 @@ pub async fn probe(
         }
     }
     if let Some(client) = through {
+        let endpoint = object.spec.endpoint.as_ref();
+        if endpoint.is_some_and(|endpoint| endpoint.virtual_ip.is_some()) {
+            live.virtual_ip = workload::virtual_ip(&client).await;
+        }
         if is_rolling {
             live.leaderless = leaders::leaderless(&client, context).await;
         }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::addon_rows;
 use super::plan::upgrade::record;
 use super::progress::Progress;
 use super::status::{Facts, is_whole};
@@ -61,7 +62,7 @@ fn by_progress(facts: &Facts<'_>, status: &ControlPlaneStatus, stable_for: Durat
     if !live.leaving.is_empty() || live.leaderless.is_some() {
         return pause(Duration::from_secs(2), stable_for);
     }
-    if !is_whole(facts, status) {
+    if !is_whole(facts, status) || addon_rows::is_pending(&live.addons) {
         let answers = live.api_servers.values().any(Option::is_some);
         return pause(Duration::from_secs(if answers { 1 } else { 3 }), stable_for);
     }
@@ -70,6 +71,9 @@ fn by_progress(facts: &Facts<'_>, status: &ControlPlaneStatus, stable_for: Durat
     let is_calm = stable_for >= CALM && is_true(&status.conditions, UP_TO_DATE);
     match (phase, next.and_then(|next| next.closed.as_ref())) {
         (Some(RolloutPhase::Rolling), _) => pause(Duration::from_secs(2), stable_for),
+        _ if live.addons.iter().any(|row| row.message.is_some()) => {
+            pause(Duration::from_secs(2), stable_for).min(SETTLED)
+        }
         (Some(RolloutPhase::AwaitingWindow), Some(closed)) => SETTLED.min(closed.lasts(facts.now)),
         (None | Some(RolloutPhase::Idle), _) if is_calm => calm_pause(&resolved.control_plane),
         _ => SETTLED,

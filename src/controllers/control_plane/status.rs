@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use kube::ResourceExt;
 
+use super::addon_rows;
 use super::live::Live;
 use super::machine_rows::{awaited, is_in_use, row, why_held};
 use super::plan::upgrade::{api_server_version, record, status_version};
@@ -152,6 +153,9 @@ fn of_the_machines(
         ..MachineStatus::default()
     });
     status.machines = serving.chain(spare).collect();
+    status.addons.clone_from(&live.addons);
+    status.virtual_ip.clone_from(&live.virtual_ip);
+    status.self_hosted = live.is_self_hosted.then_some(true);
     if let Some(next) = &probed.rollout {
         status.rollout.clone_from(&next.decision.record);
     }
@@ -214,6 +218,12 @@ fn conditions(facts: &Facts<'_>, stored: &ControlPlaneStatus) -> Conditions {
     if let Some(rollout) = rollout(facts.progress, stored) {
         let before = (&stored.conditions[..], facts.object.metadata.generation);
         rollout_status::add(&mut conditions, &rollout, before, facts.now);
+    }
+    match facts.progress {
+        Progress::Probed(.., probed) => {
+            addon_rows::set_conditions(&mut conditions, &probed.live.addons)
+        }
+        _ => addon_rows::set_conditions(&mut conditions, &addon_rows::stored_rows(facts.object)),
     }
     conditions.set_ready(&NEEDED);
     conditions

@@ -276,6 +276,10 @@ pub fn summary(view: &View) -> Summary {
             "decide: to keep that cluster, delete this ControlPlane and restore the earlier one with its \
              Secrets and ledger; to give it up, boot its machines from the new Secrets",
         ),
+        Phase::Completing if true_reason(conditions, RECONCILING) == Some(Reason::AddonFailed) => {
+            let next = "it is tried again; repairs, renewals and rollouts go on";
+            phase.says("serving, without one of its addons", next, "correct the addon as said below")
+        }
         Phase::Completing => phase.says(
             "almost ready: all API servers answer",
             "kubeadm's objects, kube-proxy and CoreDNS are put in place",

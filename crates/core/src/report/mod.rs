@@ -140,7 +140,7 @@ fn under_way(reason: Reason) -> Phase {
         | Reason::RollingOut
         | Reason::AwaitingWindow => Phase::Changing,
         Reason::Draining => Phase::Draining,
-        Reason::WorkloadPending => Phase::Completing,
+        Reason::WorkloadPending | Reason::AddonFailed => Phase::Completing,
         // Something that worked before, or a reason of other conditions.
         Reason::Degraded
         | Reason::NotObserved

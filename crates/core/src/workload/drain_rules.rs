@@ -9,6 +9,8 @@ use crate::domain::{rfc3339, untrusted};
 
 /// The default of `drain.timeout`.
 pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(600);
+/// Annotation of the pods of an operator that manages its own cluster.
+const STAYS: &str = "seedbed.dev/stays-on-drain";
 /// How long pods that are deleted at the deadline may take to end.
 const LAST_GRACE: SignedDuration = SignedDuration::from_secs(60);
 
@@ -71,7 +73,9 @@ pub fn has_to_leave(pod: &Pod) -> bool {
         .as_ref()
         .and_then(|status| status.phase.as_deref());
     let ended = matches!(phase, Some("Succeeded" | "Failed"));
-    !mirror && !daemon && !ended
+    // Without it, nothing would end the drain of the only Node, or uncordon that Node.
+    let is_operator = annotations.is_some_and(|all| all.contains_key(STAYS));
+    !mirror && !daemon && !ended && !is_operator
 }
 
 #[cfg(test)]

@@ -3,6 +3,8 @@
 //! `seedbed::workload` brings them into the cluster. A new object belongs in the builder of its phase (`rbac`, `config_maps`,
 //! `kube_proxy`, `core_dns`), and a new mark of Nodes in `node_marks`.
 
+#[doc(hidden)]
+pub mod addon;
 mod bootstrap;
 #[doc(hidden)]
 pub mod config_maps;

@@ -1,0 +1,168 @@
+//! Applies `spec.addons` to the workload cluster, after everything that keeps the cluster alive.
+//!
+//! The status has the hash of what was applied, so an addon that stays as it is costs the workload cluster no request. A reconcile
+//! spends little time here, and the next one goes on where it has ended.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use seedbed_core::workload::addon::{self, AddonObject};
+use tokio::time::timeout;
+use zeroize::Zeroizing;
+
+use super::addon_rows::{PENDING, stored_rows};
+use super::live::Live;
+use super::memory::AddonAttempt;
+use super::published::Published;
+use crate::controllers::references;
+use crate::controllers::write_status::count;
+use crate::crd::{Addon, AddonPolicy, AddonStatus};
+use crate::domain::sha256_hex;
+use crate::kube_ext::call::with_causes;
+use crate::resolve::fields::{Content, source_references};
+use crate::workload::{AddonClient, desired_objects};
+
+/// Not that of kubeadm's objects, so that people can tell where a field is from.
+const FIELD_MANAGER: &str = "seedbed/addons";
+/// For all addons in one reconcile.
+const TIME: Duration = Duration::from_secs(12);
+/// The longest pause before objects that were refused are tried again.
+const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+/// Most refused objects that a message names.
+const NAMED: usize = 3;
+
+/// Applies what has changed. Returns the row of each addon.
+pub async fn apply(published: &Published<'_>, live: &Live) -> Vec<AddonStatus> {
+    let (object, context) = (published.object, published.context);
+    let mut rows = stored_rows(object);
+    let client = (!rows.is_empty()).then(|| live.client(published));
+    let Some(Ok(client)) = client else {
+        return rows;
+    };
+    let (memory, now) = (&context.memory.addons, context.clock.monotonic());
+    let before = memory.get(now, Duration::MAX).unwrap_or_default();
+    let mut attempts: Vec<AddonAttempt> = (rows.iter())
+        .map(|row| before.get(&row.name).cloned().unwrap_or_default())
+        .collect();
+    let mut client = AddonClient::new(client, FIELD_MANAGER);
+    let addons = object.spec.addons.iter().flatten();
+    let all = async {
+        for ((addon, row), attempt) in addons.zip(&mut rows).zip(&mut attempts) {
+            if let Err(why) = apply_one(published, &mut client, addon, row, attempt).await {
+                row.message = Some(why);
+            }
+            context.release_reservation();
+        }
+    };
+    if timeout(TIME, all).await.is_err() {
+        tracing::info!("the next reconcile goes on with the addons");
+    }
+    let names = rows.iter().map(|row| row.name.clone());
+    memory.put(Arc::new(names.zip(attempts).collect()), now);
+    rows
+}
+
+async fn apply_one(
+    published: &Published<'_>,
+    client: &mut AddonClient,
+    addon: &Addon,
+    row: &mut AddonStatus,
+    attempt: &mut AddonAttempt,
+) -> Result<(), String> {
+    let (policy, clock) = (addon.policy.unwrap_or_default(), &published.context.clock);
+    if policy == AddonPolicy::Once && row.hash.is_some() {
+        row.message = None;
+        return Ok(());
+    }
+    let content = content(published, addon).await?;
+    let mut hash = sha256_hex(&*content);
+    hash.truncate(16);
+    // With a message, other content may have been applied in part since.
+    if row.hash.as_ref() == Some(&hash) && row.message.is_none() {
+        return Ok(());
+    }
+    if attempt.hash != hash || row.message.is_none() {
+        row.message = Some(PENDING.to_owned());
+    }
+    if attempt.hash != hash {
+        *attempt = AddonAttempt {
+            hash: hash.clone(),
+            ..AddonAttempt::default()
+        };
+    }
+    if clock.monotonic() < attempt.not_before {
+        return Ok(());
+    }
+    // Also if the time runs out, so that a webhook that hangs does not slow down each reconcile, or starve later addons.
+    let pause = Duration::from_secs(2_u64.saturating_pow(attempt.failures));
+    attempt.not_before = clock.monotonic() + pause.min(LONGEST_PAUSE);
+    attempt.failures += 1;
+    let objects = objects(published, &content).await?;
+    let is_secret = (addon.content_from.iter()).any(|from| from.secret_key_ref.is_some());
+    let mut refused = Vec::new();
+    for (index, object) in objects.iter().enumerate() {
+        if attempt.applied.contains(&index) {
+            continue;
+        }
+        match client.apply(object, policy, is_secret).await {
+            Ok(()) => {
+                attempt.applied.insert(index);
+                (attempt.failures, attempt.not_before) = (0, Duration::ZERO);
+            }
+            Err(why) => {
+                refused.extend((refused.len() < NAMED).then(|| format!("{object}: {why}")));
+                row.message = Some(refused.join("; "));
+            }
+        }
+    }
+    if refused.is_empty() {
+        (row.hash, row.objects, row.message) = (Some(hash), Some(count(objects.len())), None);
+    }
+    Ok(())
+}
+
+async fn content(published: &Published<'_>, addon: &Addon) -> Result<Zeroizing<Vec<u8>>, String> {
+    let sources = addon.content_from.iter().flat_map(source_references);
+    let reference = match (&addon.content, &sources.collect::<Vec<_>>()[..]) {
+        (Some(text), []) => return Ok(text.clone().into_bytes().into()),
+        (None, [reference]) => reference.clone(),
+        _ => {
+            return Err(
+                "must have exactly one of content, secretKeyRef and configMapKeyRef".to_owned(),
+            );
+        }
+    };
+    let (object, context) = (&**published.object, published.context);
+    let read = references::contents(object, [reference.clone()].into(), context).await;
+    match read
+        .map_err(|error| with_causes(&error))?
+        .remove(&reference)
+    {
+        Some(Content::Found(bytes)) => Ok(bytes),
+        Some(Content::Refused(refusal)) => Err(format!("{reference} {refusal}")),
+        None => Err(format!(
+            "{reference} does not exist in this namespace; create it, or change contentFrom"
+        )),
+    }
+}
+
+/// Parses an addon. Refuses one with an object that Seedbed makes itself, because both would write it for ever.
+async fn objects(published: &Published<'_>, content: &[u8]) -> Result<Vec<AddonObject>, String> {
+    let (object, context) = (&**published.object, published.context);
+    let (control_plane, trust) = (&published.resolved.control_plane, &published.found.trust);
+    let held = context.hold(object, addon::BYTES);
+    held.map_err(|error| with_causes(&error))?;
+    let parse = || {
+        let objects = addon::objects(content).map_err(|error| error.to_string())?;
+        let own = desired_objects(control_plane, &trust.ca_pem, trust.signs).unwrap_or_default();
+        let own: BTreeSet<String> = own.iter().map(ToString::to_string).collect();
+        match objects.iter().find(|one| own.contains(&one.to_string())) {
+            Some(one) => Err(format!(
+                "{one} is made by Seedbed; remove it and use spec.patches, or set spec.coreDNS.disabled or spec.kubeProxy.disabled"
+            )),
+            None => Ok(objects),
+        }
+    };
+    context.load.compute(object, parse).await
+}
