@@ -186,7 +186,7 @@ fn serving_certificate(
     let hostname = worker.and_then(|worker| worker.hostname.as_ref());
     let node = KnownNode {
         hostname: hostname.map(|hostname| hostname.to_ascii_lowercase()),
-        addresses: claimed_addresses(node).collect(),
+        addresses: own_addresses(facts, &name, node),
         name,
     };
     // A machine of an open pool chooses its name, and clients of the API server may use that.
@@ -197,6 +197,26 @@ fn serving_certificate(
     };
     let answer = judged.map(|()| format!("{} serves at its own names and addresses", node.name));
     decision.push(request, answer);
+}
+
+/// The addresses that a Node claims, without those that the spec does not give it.
+fn own_addresses(facts: &Facts<'_>, name: &str, node: &Node) -> BTreeSet<IpAddr> {
+    let listed = listed_addresses(facts).find(|(worker, _)| *worker == name);
+    let is_own = |address: &IpAddr| listed.as_ref().is_none_or(|(_, own)| own.contains(address));
+    claimed_addresses(node).filter(is_own).collect()
+}
+
+/// The workers whose `address` is in the spec, each with it and with those of its own argument `node-ip`.
+fn listed_addresses<'a>(facts: &Facts<'a>) -> impl Iterator<Item = (&'a str, Vec<IpAddr>)> {
+    let workers = facts.observed.object.spec.machines.iter().flatten();
+    workers.filter_map(|worker| {
+        let args = worker.kubelet_extra_args.iter().flatten();
+        let args = args.filter(|arg| arg.name.replace('_', "-") == "node-ip");
+        let texts = args.flat_map(|arg| arg.value.split(','));
+        let texts = texts.chain([worker.address.as_deref()?]);
+        let addresses = texts.filter_map(|text| text.trim().parse().ok());
+        Some((worker.name.as_str(), addresses.collect()))
+    })
 }
 
 /// The addresses that a Node claims, up to [`Bound::NodeAddresses`].
@@ -214,6 +234,7 @@ pub fn claimed_addresses(node: &Node) -> impl Iterator<Item = IpAddr> {
 /// Node.
 fn reserved<'a>(facts: &Facts<'a>, claims: &'a BTreeMap<String, Vec<IpAddr>>) -> Reserved<'a> {
     let mut reserved = Reserved::of(&facts.pool.cluster);
+    let of_cluster = reserved.addresses.clone();
     if let Workers::Listed(workers) = &facts.pool.workers {
         for worker in workers {
             let Some(name) = worker.name.as_ref().map(NodeName::as_str) else {
@@ -230,6 +251,15 @@ fn reserved<'a>(facts: &Facts<'a>, claims: &'a BTreeMap<String, Vec<IpAddr>>) ->
         for address in addresses {
             reserved.add_address(*address, Some(node));
         }
+    }
+    // Whoever else claims such an address neither gets it, nor keeps its owner from getting it.
+    for (worker, addresses) in listed_addresses(facts) {
+        let free = addresses
+            .into_iter()
+            .filter(|one| !of_cluster.contains_key(one));
+        reserved
+            .addresses
+            .extend(free.map(|address| (address, Some(worker))));
     }
     reserved
 }

@@ -220,3 +220,26 @@ fn only_a_listed_machine_serves_under_a_name_that_leads_to_others() {
         assert_eq!(refused, is_reserved, "{name}");
     }
 }
+
+/// Without an `address`, a worker may claim any that no other Node has, such as that of a database.
+#[test]
+fn a_listed_address_is_the_only_one_of_its_worker_and_nobody_elses() {
+    let dual = json!([{"name": "node-ip", "value": "198.18.0.21,fd00::21"}]);
+    let machines = json!([
+        {"name": "w-1", "address": "198.18.0.21", "kubeletExtraArgs": dual},
+        {"name": "w-2"},
+    ]);
+    let (observed, pool) = Observed::of_spec(json!({"machines": machines}));
+    let [own, other, free] =
+        ["198.18.0.21", "fd00::21", "198.18.0.99"].map(|text| text.parse().unwrap());
+    let workload = WorkloadView::default();
+    let facts = Facts::of_new(&observed, &pool, &workload);
+    let claimed =
+        [own, other, free].map(|one: IpAddr| json!({"type": "InternalIP", "address": one}));
+    let node: Node = serde_json::from_value(json!({"status": {"addresses": claimed}})).unwrap();
+    assert_eq!(own_addresses(&facts, "w-1", &node), [own, other].into());
+    assert_eq!(own_addresses(&facts, "w-2", &node).len(), 3);
+    let claims = BTreeMap::from([("w-2".to_owned(), vec![own, free])]);
+    let holders = reserved(&facts, &claims).addresses;
+    assert_eq!([holders[&own], holders[&free]], [Some("w-1"), Some("w-2")]);
+}
