@@ -1,5 +1,5 @@
-//! What is true of cloud-config is true of Ignition: cloud-init and Ignition themselves write the files of the same machines,
-//! the commands of the first boot run, and both disks are the same. Needs root.
+//! What is true of cloud-config is true of the other formats: cloud-init, Ignition and a shell write the files of the same machines,
+//! the commands of the first boot run, and all disks are the same. Needs root.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -10,7 +10,8 @@ use std::process::Command;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use seedbed::machine::MachineSpec;
+use seedbed::machine::{AGENT_FOLDER, AGENT_MANIFEST, BOOT_REVISION, MachineSpec};
+use seedbed::machine_config::script::PROGRESS;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use testbed::{packages, progress};
@@ -31,8 +32,9 @@ const MACHINES: [&str; 6] = [
 const USERS: [&str; 3] = ["root", "daemon", "adm"];
 
 /// What belongs to one of the formats: cloud-init's notes, and with Ignition the unit that runs the commands, and the hostname,
-/// which cloud-init sets in a module of its own.
-const OF_ONE_FORMAT: [&str; 5] = [
+/// which cloud-init sets in a module of its own. A script notes how far it has come.
+const OF_ONE_FORMAT: [&str; 6] = [
+    PROGRESS,
     "/var/lib/cloud",
     "/etc/hostname",
     "/etc/seedbed/first-boot",
@@ -64,10 +66,11 @@ exec chroot "$1" /usr/bin/env -i PATH=/stand-in:/usr/bin:/usr/sbin /bin/sh /scri
 type Tree = BTreeMap<String, (String, Vec<u8>)>;
 
 #[test]
-fn cloud_init_and_ignition_make_the_same_machine() {
+fn all_formats_make_the_same_machine() {
     packages::ensure(&packages::MACHINES).expect("packages");
     let folder = tempfile::tempdir().expect("folder");
-    let [cloud_config, ignition] = ["CloudConfig", "Ignition"].map(|f| render(folder.path(), f));
+    let formats = ["CloudConfig", "Ignition", "Script"];
+    let [cloud_config, ignition, script] = formats.map(|format| render(folder.path(), format));
     let mut compressed = BTreeSet::new();
     for machine in MACHINES {
         let read = |output: &Path, end: &str| {
@@ -77,14 +80,16 @@ fn cloud_init_and_ignition_make_the_same_machine() {
         compressed.insert(user_data.starts_with(b"MIME"));
         let by_cloud_init = by_cloud_init(&user_data);
         let by_ignition = by_ignition(&read(&ignition, ".user-data"));
-        let paths: BTreeSet<&String> = by_cloud_init.keys().chain(by_ignition.keys()).collect();
-        for path in paths {
-            let (one, other) = (by_cloud_init.get(path), by_ignition.get(path));
-            let attributes = [one, other].map(|entry| entry.map(|(attributes, _)| attributes));
-            assert!(
-                one == other,
-                "{machine}: {path} differs: {attributes:?} with cloud-init and Ignition"
-            );
+        let by_script = by_script(&read(&script, ".user-data"));
+        for (format, made) in [("Ignition", &by_ignition), ("a script", &by_script)] {
+            for path in by_cloud_init.keys().chain(made.keys()) {
+                let (one, other) = (by_cloud_init.get(path), made.get(path));
+                let attributes = [one, other].map(|entry| entry.map(|(attributes, _)| attributes));
+                assert!(
+                    one == other,
+                    "{machine}: {path} differs: {attributes:?} with cloud-init and {format}"
+                );
+            }
         }
         let wanted = MachineSpec::from_json(&read(&cloud_config, ".json")).expect("a machine");
         let files = wanted.files.iter();
@@ -96,6 +101,37 @@ fn cloud_init_and_ignition_make_the_same_machine() {
         }
     }
     assert_eq!(compressed.len(), 2, "some are compressed, and some are not");
+}
+
+#[test]
+fn a_script_gives_a_running_member_its_agent_and_leaves_other_clusters_alone() {
+    let [ours, theirs] = [(); 2].map(|()| tempfile::tempdir().expect("folder"));
+    let script = |folder: &TempDir| {
+        let path = render(folder.path(), "Script").join("controlplane-standard/cp-1.user-data");
+        fs::read_to_string(path).expect("rendered")
+    };
+    let (disk, ours) = (disk(), script(&ours));
+    run(disk.path(), &ours);
+    let whole = tree(disk.path());
+    let refused = run_script(disk.path(), &script(&theirs)).unwrap_err();
+    assert!(
+        format!("{refused:#}").contains("is of another cluster"),
+        "{refused:#}"
+    );
+    assert!(tree(disk.path()) == whole);
+
+    // As if it had booted from a cloud-config without an agent.
+    run(
+        disk.path(),
+        &format!("rm -r {PROGRESS} {AGENT_MANIFEST} {AGENT_FOLDER} /seen"),
+    );
+    symlink("/usr/bin/true", disk.path().join("stand-in/systemd-run")).expect("link");
+    run(disk.path(), &ours);
+    let now = tree(disk.path());
+    let is_other =
+        |path: &&String| now.get(*path) != whole.get(*path) && !path.starts_with("/stand-in");
+    let other: BTreeSet<&String> = now.keys().chain(whole.keys()).filter(is_other).collect();
+    assert!(other.iter().eq(&[BOOT_REVISION, "/seen"]), "{other:?}");
 }
 
 /// Renders all machines in a format, with the certificates of the first time, and returns the output folder.
@@ -231,6 +267,20 @@ fn by_ignition(user_data: &[u8]) -> Tree {
     tree(disk.path())
 }
 
+fn by_script(user_data: &[u8]) -> Tree {
+    let (disk, script) = (disk(), std::str::from_utf8(user_data).expect("text"));
+    assert!(script.is_ascii());
+    let blank = tree(disk.path());
+    let half = &script[..script.rfind("{ main").expect("the last line")];
+    run(disk.path(), half);
+    assert!(tree(disk.path()) == blank, "half a script does something");
+    run(disk.path(), script);
+    let once = tree(disk.path());
+    run(disk.path(), script);
+    assert!(tree(disk.path()) == once, "a second run changes something");
+    once
+}
+
 /// A disk with what every image has.
 fn disk() -> TempDir {
     let disk = tempfile::tempdir().expect("folder");
@@ -262,13 +312,18 @@ fn disk() -> TempDir {
 
 /// Runs a script on the machine that has this disk.
 fn run(disk: &Path, script: &str) {
+    run_script(disk, script).expect("the first boot");
+}
+
+fn run_script(disk: &Path, script: &str) -> anyhow::Result<String> {
     let file = disk.join("script");
     fs::write(&file, script).expect("script");
     let mut command = Command::new("timeout");
-    command.args(["60", "unshare", "--mount", "--net"]);
+    command.args(["60", "unshare", "--mount", "--net", "--uts"]);
     command.args(["sh", "-ec", INSIDE, "sh"]).arg(disk);
-    progress::output(&mut command).expect("the first boot");
+    let done = progress::output(&mut command);
     fs::remove_file(file).expect("script");
+    done
 }
 
 fn tree(disk: &Path) -> Tree {
@@ -298,5 +353,6 @@ fn tree(disk: &Path) -> Tree {
         }
     }
     tree.retain(|path, _| !OF_ONE_FORMAT.iter().any(|own| path.starts_with(own)));
+    tree.remove("/var/lib/seedbed");
     tree
 }

@@ -62,6 +62,7 @@ pub(super) fn boot(
     files.extend(all_files_written(given));
     files.extend(copying.map(Command::Line));
     files.extend(optional);
+    files.extend(installation(contents));
     let mut before_files = vec![hold_kubelet()];
     before_files.extend(remove_links(contents));
     Boot {
@@ -79,8 +80,24 @@ pub(super) fn script(
     let hidden = contents.machine.files.iter().filter_map(unhide);
     let files = hidden.chain(special_modes(contents));
     let files = files.chain(copying.map(Command::Line));
-    let files = files.chain(optional).collect();
-    run(contents, files, Some(program(["rm", "-f", HOLD_FILE])))
+    let files = files.chain(optional).chain(installation(contents));
+    let release = program(["rm", "-f", HOLD_FILE]);
+    run(contents, files.collect(), Some(release))
+}
+
+/// Commands for the format `Script`, once it has written all files. All steps before the line `begun` can be repeated.
+pub(super) fn shell(contents: &Contents, mut first: Vec<Command>, begun: &str) -> Vec<Command> {
+    first.extend(installation(contents));
+    first.push(line(begun));
+    run(contents, first, None)
+}
+
+fn installation(contents: &Contents) -> Option<Command> {
+    let mut services = contents.machine.services.iter();
+    let runtime = services.find(|service| *service == "containerd");
+    let runtime = runtime.map_or("other", String::as_str);
+    let script = contents.installation.as_deref()?;
+    Some(program(["/bin/sh", "-c", script, "sh", runtime]))
 }
 
 fn has_agent(contents: &Contents) -> bool {

@@ -4,7 +4,7 @@
 //! deterministic, and returns every file or an error, never a part. File contents come from `manifests` and from the user.
 //!
 //! `compose`, `etcd_machine` and `worker` collect what goes into a machine config, one for each kind of machine.
-//! `cloud_config` and `ignition` render the two formats; a new format is a file beside them. `boot` has the commands of the
+//! `cloud_config`, `ignition` and `script` render the three formats; a new format is a file beside them. `boot` has the commands of the
 //! first boot, `copies` the files that it derives from others, `guard` the script that protects etcd's data at every start, and
 //! `paths` the paths that users may not write.
 
@@ -17,6 +17,8 @@ mod etcd_machine;
 mod guard;
 mod ignition;
 mod paths;
+#[doc(hidden)]
+pub mod script;
 mod stored;
 mod worker;
 
@@ -40,6 +42,8 @@ pub use worker::worker_contents;
 pub const CLOUD_CONFIG_FORMAT: &str = "cloud-config";
 /// `format` of the machine-config Secret for Ignition (Cluster API's name for it).
 pub const IGNITION_FORMAT: &str = "ignition";
+/// `format` of the machine-config Secret for a shell script.
+pub const SCRIPT_FORMAT: &str = "script";
 
 /// How many files [`MachineConfigError::TooLarge`] names.
 const LARGEST_FILES: usize = 5;
@@ -100,6 +104,9 @@ pub struct Contents {
     version: Option<KubeVersion>,
     /// Content of [`boot_drop_in::PATH`].
     boot_drop_in: Option<String>,
+    /// The script of `machineConfig.installation`. It is no part of the revision, because it never replaces a program.
+    installation: Option<String>,
+    certificates_dir: String,
 }
 
 /// A file in a machine config that is too large.
@@ -127,7 +134,7 @@ pub enum MachineConfigError {
     },
     /// The user data exceeds its budget, so nothing is published.
     #[error(
-        "the machine config has {size} bytes compressed, {budget} are allowed; largest files: {}; \
+        "the machine config has {size} bytes as stored, {budget} are allowed; largest files: {}; \
          remove some of spec.machineConfig.files, use ECDSA-P256 keys and profile Standard, or \
          raise spec.machineConfig.sizeBudgetBytes to what the machines' platform takes",
         list(largest)
@@ -150,11 +157,21 @@ fn list(largest: &[Contributor]) -> String {
 impl Contents {
     /// Combines rendered files and additions. Refuses user files at paths that users may not write.
     pub fn new(
-        rendered: Vec<NodeFile>,
+        mut rendered: Vec<NodeFile>,
         additions: Additions<'_>,
     ) -> Result<Self, MachineConfigError> {
-        paths::check(&rendered, additions.files, &additions.reserved_directories)?;
-        let users = additions.files.iter().map(NodeFile::from);
+        let (mut users, mut installation) = (Vec::new(), None);
+        for file in additions.files {
+            match file.path.as_str() {
+                UserFile::INSTALLATION => {
+                    installation = Some(String::from_utf8_lossy(&file.content).into_owned());
+                }
+                _ if file.is_derived() => rendered.push(file.into()),
+                _ => users.push(file),
+            }
+        }
+        paths::check(&rendered, &users, &additions.reserved_directories)?;
+        let users = users.into_iter().map(NodeFile::from);
         let mut machine = MachineSpec {
             folders: additions.folders,
             pre_commands: additions.pre_commands.to_vec(),
@@ -175,6 +192,8 @@ impl Contents {
             joins: additions.joins,
             version: additions.version,
             boot_drop_in: None,
+            installation,
+            certificates_dir: additions.certificates_dir.to_owned(),
         })
     }
 
@@ -208,6 +227,10 @@ impl Contents {
                 let document = ignition::document(&given, hostname, &script);
                 let stored = ignition::store(document, size_budget_bytes);
                 (IGNITION_FORMAT, stored)
+            }
+            MachineConfigFormat::Script => {
+                let stored = script::stored(self, optional, size_budget_bytes);
+                (SCRIPT_FORMAT, stored)
             }
         };
         let user_data = stored.map_err(|size| MachineConfigError::TooLarge {

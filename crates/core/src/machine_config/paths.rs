@@ -67,7 +67,7 @@ impl fmt::Display for PathFault {
 
 pub(super) fn check(
     rendered: &[NodeFile],
-    user: &[UserFile],
+    user: &[&UserFile],
     reserved_directories: &[String],
 ) -> Result<(), MachineConfigError> {
     let own: BTreeSet<&str> = rendered.iter().map(|file| file.path.as_str()).collect();
@@ -146,7 +146,7 @@ mod tests {
             owner: "root:root".to_owned(),
             content: b"version = 3\n".to_vec().into(),
         };
-        let said = check(&rendered, &[own], &[]).unwrap_err().to_string();
+        let said = check(&rendered, &[&own], &[]).unwrap_err().to_string();
         assert!(said.contains("change it in preCommands"), "{said}");
     }
 }
