@@ -61,8 +61,13 @@ impl Leadership {
     /// True while this process holds the lease. Turns false by itself when a renewal is late, so a
     /// process that was paused notices before its next write.
     pub fn is_held(&self) -> bool {
+        !self.left().is_zero()
+    }
+
+    /// What is left of the term; zero when not leading.
+    pub(crate) fn left(&self) -> Duration {
         let until = Duration::from_micros(self.until.load(Ordering::Acquire));
-        self.clock.monotonic() < until
+        until.saturating_sub(self.clock.monotonic())
     }
 
     /// [`Self::is_held`] as a function, for code that changes something other than objects of the seed.

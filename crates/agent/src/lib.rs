@@ -8,7 +8,7 @@
 //! static pods (`static_pods`) and notices a kubelet that does not start (`crash_loop`). `update` replaces the agent itself.
 //!
 //! That process also writes the files that may be anywhere (`host_files`), and reboots (`reboot`). `rejoin` starts a new etcd
-//! member on an old disk, and `last_line` says why something has ended.
+//! member on an old disk, `last_line` says why something has ended, and `virtual_ip` starts the process for a shared address.
 //!
 //! The agent never reveals the content of a file, writes only files of the machine config, and connects to nothing but
 //! the static pods of its machine. A new verb gets its route here, a file of its own, and its type in `machine`, which the
@@ -48,6 +48,7 @@ mod static_pods;
 mod steps;
 mod tls;
 mod update;
+mod virtual_ip;
 
 use std::io;
 use std::net::SocketAddr;
@@ -179,8 +180,10 @@ pub async fn serve(
     let agent = Agent::new(settings);
     let restarting = tokio::spawn(Arc::clone(&agent).make_changes());
     let tidying = tokio::spawn(Arc::clone(&agent).tidy_updates());
+    let sharing = tokio::spawn(Arc::clone(&agent).keep_virtual_ip());
     let served = listen::serve(listener, routes(agent), Some(tls), shutdown).await;
     tidying.abort();
+    sharing.abort();
     // The next agent resumes from the journal.
     restarting.abort();
     served

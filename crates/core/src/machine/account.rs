@@ -14,7 +14,7 @@ use super::{
 };
 use crate::bounds::Bound;
 use crate::conditions::{Cause, Reason};
-use crate::domain::{KubeVersion, KubeletSource, NodeName, show, untrusted};
+use crate::domain::{KubeVersion, KubeletSource, NodeName, sha256_hex, show, untrusted};
 
 /// Agents see none of these, so it is unknown which one differs.
 const ONLY_A_BOOT: &str =
@@ -197,6 +197,11 @@ impl Wanted {
             .filter(|file| file.impact <= Impact::Reload);
         let kept_edit = reloaded.find(|file| file.is_edited && left.edited.contains(&file.path));
         let kept_edit = kept_edit.map(ToString::to_string);
+        // By the script that has given a running machine its agent.
+        let is_noted = |hash: &String| {
+            let mut files = report.files.iter();
+            files.any(|file| file.path == BOOT_REVISION && file.sha256 == sha256_hex(hash))
+        };
         let mut account = Account {
             release: report.release.clone(),
             has_other_time: false,
@@ -209,7 +214,7 @@ impl Wanted {
             kept_edit,
             last_restart: report.restart.clone(),
             rollback_failed: report.rollback_failed,
-            boot_revision: self.boot_revision.clone(),
+            boot_revision: self.boot_revision.clone().filter(|hash| !is_noted(hash)),
             api_server_down: report.api_server_down,
             cgroup_v1: report.cgroup_v1,
             disk_pressure: report.disk_pressure,

@@ -28,6 +28,8 @@ mod report;
 mod revision;
 mod running;
 mod steps;
+#[doc(hidden)]
+pub mod virtual_ip;
 
 use std::fmt;
 

@@ -30,8 +30,9 @@ pub const COMMANDS: &str = "/etc/seedbed/notes/commands";
 /// Where the first boot lists the SHA-256 of files before `preCommands` run. The agent deletes files with this prefix.
 pub const FIRST_BOOT_SUMS: &str = "/etc/seedbed/.seedbed-sums";
 
-/// Ends of the paths of keys that only some settings put on a control-plane machine.
-const OPTIONAL_KEYS: [&str; 4] = [
+/// Ends of the paths of keys and other files that only some settings put on a control-plane machine.
+const OPTIONAL_KEYS: [&str; 5] = [
+    super::virtual_ip::SETTINGS,
     "/ca.key",
     "/front-proxy-ca.key",
     "/etc/kubernetes/admin.conf",

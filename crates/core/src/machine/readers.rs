@@ -6,7 +6,7 @@
 use super::kubelet::{KUBELET_CLIENT, KUBELET_KUBECONFIG};
 use super::{
     BOOTSTRAP_KUBECONFIG, COMPONENT_KUBECONFIGS, CONTAINERD_CONFIG, Impact, KUBELET_FILES,
-    KUBELET_SOURCE, MachinePod, NodeFile,
+    KUBELET_SOURCE, MachinePod, NodeFile, virtual_ip,
 };
 
 /// The agent's own manifest: the kubelet restarts the agent when it changes.
@@ -142,6 +142,7 @@ fn other(path: &str, pods: Pods) -> Option<Impact> {
         | "/etc/seedbed/agent/tls.crt"
         | "/etc/seedbed/agent/tls.key"
         | KUBELET_SOURCE
+        | virtual_ip::SETTINGS
         | AGENT_MANIFEST => Impact::Reload,
         // A running kubelet rotates a certificate of its own, and needs no restart for one that is embedded here.
         KUBELET_KUBECONFIG => Impact::Reload,

@@ -1,0 +1,157 @@
+//! Which API servers are ready.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use kube::config::{KubeConfigOptions, Kubeconfig};
+use kube::{Client, Config};
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+use tower::BoxError;
+
+use super::PERIOD;
+use crate::domain::sha256_hex;
+use crate::runtime::clock::Clock;
+use crate::workload::{Readiness, readyz};
+
+/// An API server that ends is unready for about a minute, and finishes its requests. One that stays so for longer has lost its
+/// etcd member, and its watches would be silent for ever.
+const LONGEST_UNREADY: Duration = Duration::from_secs(120);
+
+/// The API servers of the inventory.
+pub struct Servers {
+    own: IpAddr,
+    /// With the hash of the kubeconfig that their clients were made from.
+    listed: Mutex<(String, BTreeMap<SocketAddr, Arc<Server>>)>,
+    turn: AtomicUsize,
+}
+
+struct Server {
+    client: Mutex<Client>,
+    readiness: Mutex<Option<Readiness>>,
+    /// Cancelled to close its connections.
+    connections: Mutex<CancellationToken>,
+}
+
+fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
+    value.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Servers {
+    /// No servers yet, on the machine with the address `own`.
+    pub fn new(own: IpAddr) -> Self {
+        Self {
+            own,
+            listed: Mutex::default(),
+            turn: AtomicUsize::new(0),
+        }
+    }
+
+    /// Watches these servers, and no others, with the credentials of a `kubeconfig`.
+    pub async fn update(&self, listed: &[SocketAddr], kubeconfig: &str) -> Result<(), BoxError> {
+        let hash = sha256_hex(kubeconfig);
+        let is_known =
+            |known: &(String, BTreeMap<_, _>)| known.0 == hash && known.1.keys().eq(listed);
+        if is_known(&lock(&self.listed)) {
+            return Ok(());
+        }
+        // The parser's error could quote a key.
+        let parsed = Kubeconfig::from_yaml(kubeconfig).map_err(|_| "it is no kubeconfig")?;
+        let config = Config::from_custom_kubeconfig(parsed, &KubeConfigOptions::default()).await?;
+        let (known, servers) = &mut *lock(&self.listed);
+        servers.retain(|address, _| listed.contains(address));
+        for address in listed {
+            let mut config = config.clone();
+            config.cluster_url = format!("https://{address}").parse()?;
+            (config.proxy_url, config.default_retry) = (None, false);
+            let client = Client::try_from(config)?;
+            match servers.get(address) {
+                Some(server) => *lock(&server.client) = client,
+                None => drop(servers.insert(*address, Server::watched(*address, client))),
+            }
+        }
+        *known = hash;
+        Ok(())
+    }
+
+    /// Where to send a new connection, in this order, each with the signal to close it. Ready servers take turns. Without any,
+    /// those that answer at all are left, which people need for repairs.
+    pub fn for_connection(&self) -> Vec<(SocketAddr, CancellationToken)> {
+        let mut chosen = self.that(Readiness::is_ready);
+        if chosen.is_empty() {
+            chosen = self.that(|readiness| matches!(readiness, Readiness::NotReady(_)));
+        }
+        let turn = self.turn.fetch_add(1, Ordering::Relaxed);
+        let first = turn.checked_rem(chosen.len()).unwrap_or_default();
+        chosen.rotate_left(first);
+        let chosen = chosen.into_iter();
+        let with_signal = chosen.map(|(at, server)| (at, lock(&server.connections).clone()));
+        with_signal.collect()
+    }
+
+    /// A client that sends each request to a server that is ready. It prefers this machine's, which does not fail alone.
+    pub fn client(self: &Arc<Self>) -> Client {
+        let servers = Arc::clone(self);
+        let service = tower::service_fn(move |request| {
+            let ready = servers.that(Readiness::is_ready).into_iter();
+            let chosen = ready.min_by_key(|(at, _)| at.ip() != servers.own);
+            let client = chosen.map(|(_, server)| lock(&server.client).clone());
+            async move {
+                let client = client.ok_or("no API server is ready")?;
+                Ok::<_, BoxError>(client.send(request).await?)
+            }
+        });
+        Client::new(service, "kube-system")
+    }
+
+    fn that(&self, counts: impl Fn(&Readiness) -> bool) -> Vec<(SocketAddr, Arc<Server>)> {
+        let listed = lock(&self.listed);
+        let servers = listed.1.iter();
+        let chosen =
+            servers.filter(|(_, server)| lock(&server.readiness).as_ref().is_some_and(&counts));
+        chosen
+            .map(|(at, server)| (*at, Arc::clone(server)))
+            .collect()
+    }
+}
+
+impl Server {
+    /// A server that is asked for as long as it is listed. Each has a task of its own, so that a silent one delays no other.
+    fn watched(address: SocketAddr, client: Client) -> Arc<Self> {
+        let server = Arc::new(Self {
+            client: Mutex::new(client),
+            readiness: Mutex::default(),
+            connections: Mutex::default(),
+        });
+        let (listed, clock) = (Arc::downgrade(&server), Clock::system());
+        tokio::spawn(async move {
+            let mut was_ready = clock.monotonic();
+            while let Some(server) = listed.upgrade() {
+                let client = lock(&server.client).clone();
+                let (readiness, now) = (readyz(&client).await, clock.monotonic());
+                if readiness.is_ready() {
+                    was_ready = now;
+                } else if now.saturating_sub(was_ready) > LONGEST_UNREADY {
+                    was_ready = now;
+                    std::mem::take(&mut *lock(&server.connections)).cancel();
+                }
+                let before = lock(&server.readiness).replace(readiness.clone());
+                if before.is_none_or(|before| before.is_ready() != readiness.is_ready()) {
+                    tracing::info!(%address, ?readiness, "API server");
+                }
+                drop(server);
+                sleep(PERIOD).await;
+            }
+        });
+        server
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        lock(&self.connections).cancel();
+    }
+}
