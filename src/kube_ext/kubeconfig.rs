@@ -5,6 +5,7 @@
 //! `proxy-url`, and fails for entries that Go skips, such as the empty one after a trailing comma.
 
 use std::net::{IpAddr, SocketAddr};
+use std::sync::LazyLock;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -24,6 +25,14 @@ pub(crate) async fn infer() -> Result<Config, InferConfigError> {
         // kube tries the pod's service account, and says what is wrong with both.
         None => Config::infer().await,
     }
+}
+
+/// Whether this process is a pod of the cluster that has this CA.
+pub(crate) fn is_of_own_cluster(ca_pem: &str) -> bool {
+    const OF_PODS: &str = "/var/run/secrets/kubernetes.io/serviceaccount/ca.crt";
+    static OWN: LazyLock<Option<CertificateDer<'static>>> =
+        LazyLock::new(|| CertificateDer::from_pem_file(OF_PODS).ok());
+    OWN.is_some() && *OWN == CertificateDer::from_pem_slice(ca_pem.as_bytes()).ok()
 }
 
 /// The configuration of the current context. `None`: it is incomplete, or has a URL or CA that cannot be read.

@@ -21,7 +21,7 @@ use rcgen::{
 use time::OffsetDateTime;
 use zeroize::Zeroizing;
 
-use super::inventory::InventoryError;
+use super::inventory::{InventoryError, cluster_admin};
 use super::key::{CryptoError, KeyError, PrivateKey};
 use super::plan::plan;
 pub use super::policy::BACKDATE;
@@ -121,6 +121,22 @@ pub fn issue_leaf(
 ) -> Result<KeyPair, IssueError> {
     let signer = Signer::load(signer)?;
     leaf_signed_by(&signer, spec, algorithm, validity, now)
+}
+
+/// A client certificate for a person, who may be in any number of groups.
+#[doc(hidden)]
+pub fn issue_user(
+    (user, groups): (&str, &[String]),
+    signer: &KeyPair,
+    algorithm: KeyAlgorithm,
+    validity: Duration,
+    now: Timestamp,
+) -> Result<KeyPair, IssueError> {
+    let (signer, key) = (Signer::load(signer)?, generate(algorithm)?);
+    let params = leaf_params(&signer, &cluster_admin(), validity, now)?;
+    pair(params, &key, &signer.key, |params| {
+        signer.draft(params, &key)?.for_user(user, groups)
+    })
 }
 
 /// A new key, and a signing request for somebody else. It asks for every extension that [`issue_leaf`] writes.

@@ -18,6 +18,8 @@ use crate::pki::key::PrivateKey;
 
 /// Position of the issuer in a `TBSCertificate`: after version, serial number and algorithm (RFC 5280, 4.1).
 const ISSUER: usize = 3;
+/// Position of the subject: after the issuer and the validity.
+const SUBJECT: usize = 5;
 
 /// A CA that is ready to sign.
 pub(super) struct Signer {
@@ -94,6 +96,23 @@ impl Draft {
             body: body.to_der()?,
             algorithm: algorithm.to_der()?,
         })
+    }
+
+    /// Replaces the subject. Kubernetes takes each organization for a group, and rcgen keeps only one.
+    pub(super) fn for_user(mut self, user: &str, groups: &[String]) -> Result<Self, IssueError> {
+        const ORGANIZATION: [u8; 3] = [0x55, 4, 10];
+        const COMMON_NAME: [u8; 3] = [0x55, 4, 3];
+        let groups = groups.iter().map(|group| (ORGANIZATION, group.as_str()));
+        let mut names = Vec::new();
+        for (kind, value) in groups.chain([(COMMON_NAME, user)]) {
+            let kind = AnyRef::new(Tag::ObjectIdentifier, &kind)?;
+            let attribute = [kind, AnyRef::new(Tag::Utf8String, value.as_bytes())?].to_der()?;
+            names.extend(AnyRef::new(Tag::Set, &attribute)?.to_der()?);
+        }
+        let mut fields = Vec::<AnyRef<'_>>::from_der(&self.body)?;
+        *fields.get_mut(SUBJECT).ok_or_else(malformed)? = AnyRef::new(Tag::Sequence, &names)?;
+        self.body = fields.to_der()?;
+        Ok(self)
     }
 
     /// Signs with the key of its issuer, and returns the certificate in PEM.
