@@ -32,6 +32,8 @@
 
 pub mod cli;
 pub mod controllers;
+#[doc(hidden)]
+pub mod deliver;
 pub mod etcd;
 pub mod kube_ext;
 #[cfg(test)]
@@ -46,6 +48,7 @@ pub mod own_image;
 pub mod runtime;
 #[cfg(test)]
 mod tests;
+mod virtual_ip;
 pub mod workload;
 
 #[doc(inline)]

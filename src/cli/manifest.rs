@@ -92,12 +92,29 @@ pub(super) struct Manifest {
 
 /// Reads files; `-` is standard input. Leaves out the status of objects, which only the operator writes.
 pub(super) fn read(paths: &[PathBuf]) -> Result<Manifest, ManifestError> {
+    let mut manifest = as_written(paths)?;
+    manifest.default_agent_images();
+    Ok(manifest)
+}
+
+/// The same without the image that agents get by default.
+pub(super) fn as_written(paths: &[PathBuf]) -> Result<Manifest, ManifestError> {
+    let file = |path: &PathBuf| match input::read(path, Bound::ManifestBytes) {
+        Ok(text) => Ok((input::name(path), text)),
+        Err(error) => Err(ManifestError::Read(input::name(path), error)),
+    };
+    parse(paths.iter().map(file))
+}
+
+/// Parses files, each with what to call it.
+pub(super) fn parse(
+    files: impl IntoIterator<Item = Result<(String, Vec<u8>), ManifestError>>,
+) -> Result<Manifest, ManifestError> {
     let mut manifest = Manifest::default();
-    let mut others = Vec::new();
-    for path in paths {
-        let name = input::name(path);
-        let text = input::read(path, Bound::ManifestBytes);
-        let text = text.map_err(|error| ManifestError::Read(name.clone(), error))?;
+    let (mut others, mut paths) = (Vec::new(), Vec::new());
+    for file in files {
+        let (name, text) = file?;
+        paths.push(name.clone());
         for document in documents(&name, text)? {
             match (&document["apiVersion"], document["kind"].as_str()) {
                 (version, Some("ControlPlane")) if version == API_VERSION => {
@@ -115,7 +132,6 @@ pub(super) fn read(paths: &[PathBuf]) -> Result<Manifest, ManifestError> {
     }
     let names = manifest.names();
     if names.is_empty() {
-        let paths: Vec<_> = paths.iter().map(|path| input::name(path)).collect();
         let is_kubeadm = |one: &Value| text(one, "/apiVersion").starts_with("kubeadm.k8s.io/");
         if others.iter().any(is_kubeadm) {
             return Err(ManifestError::Kubeadm(paths.join(", ")));
@@ -127,7 +143,6 @@ pub(super) fn read(paths: &[PathBuf]) -> Result<Manifest, ManifestError> {
     }
     manifest.settle_namespace()?;
     manifest.add_contents(&others)?;
-    manifest.default_agent_images();
     Ok(manifest)
 }
 
@@ -145,7 +160,11 @@ impl Manifest {
     /// Gives agents without an image the operator's, as far as this command knows it.
     pub(super) fn default_agent_images(&mut self) {
         let image = own_image::from_environment();
-        let image = image.as_deref().unwrap_or(UNKNOWN_IMAGE);
+        self.give_agents(image.as_deref().unwrap_or(UNKNOWN_IMAGE));
+    }
+
+    /// Gives agents without an image this one.
+    pub(super) fn give_agents(&mut self, image: &str) {
         for object in &mut self.control_planes {
             object.default_agent_image(image);
         }

@@ -4,7 +4,7 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 
-use crate::crd::{MachineStatus, MemberStatus};
+use crate::crd::{MachineConfigFormat, MachineStatus, MemberStatus};
 use crate::domain::NodeName;
 use crate::pki::secret_names;
 use crate::report::control_plane::{Report, View, expected_secrets, summary};
@@ -55,7 +55,12 @@ pub fn render(view: &View) -> String {
     let mut out = format!("{}\n\n{}\n", headline(view), root.text);
     root.write("", &mut out);
     boot_commands(view, &report.to_boot, &mut out);
-    if report.is_available {
+    let is_seed = view
+        .control_plane
+        .status
+        .as_ref()
+        .and_then(|status| status.self_hosted);
+    if report.is_available && is_seed.is_none() {
         kubeconfig_command(view, &mut out);
     }
     out
@@ -78,18 +83,35 @@ fn control_plane(view: &View, report: &Report<'_>) -> Item {
         certificates(view),
         secrets(view, report),
     ]);
-    below.extend(kept(view));
+    below.extend(virtual_ip(view).into_iter().chain(kept(view)));
     Item { text, below }
+}
+
+fn virtual_ip(view: &View) -> Option<Item> {
+    let object = &view.control_plane;
+    object.spec.endpoint.as_ref()?.virtual_ip.as_ref()?;
+    let holder = object.status.as_ref()?.virtual_ip.as_ref();
+    Some(Item::leaf(match holder {
+        Some(holder) => format!("Virtual IP: on {}", holder.machine),
+        None => "Virtual IP: no holder is known; see journalctl -u seedbed-virtual-ip on a machine"
+            .to_owned(),
+    }))
 }
 
 /// The copy of keys and ledger that outlives the object.
 fn kept(view: &View) -> Option<Item> {
-    let kept = view.control_plane.status.as_ref()?.kept.as_ref()?;
+    let status = view.control_plane.status.as_ref()?;
+    let kept = status.kept.as_ref()?;
     let mut text = match &kept.secret_name {
         Some(name) => format!("Copy of the keys: Secret {name}, which outlives a deletion"),
         None => "Copy of the keys: none".to_owned(),
     };
-    if let Some(time) = kept.taken_back.as_ref().and_then(|time| time.parse().ok()) {
+    // That is how `seedbed up` hands a cluster over, too.
+    let taken_back = kept
+        .taken_back
+        .as_ref()
+        .filter(|_| status.self_hosted.is_none());
+    if let Some(time) = taken_back.and_then(|time| time.parse().ok()) {
         let age = span(view.now, time);
         text += &format!("; the running cluster was taken back from it {age} ago");
     }
@@ -223,6 +245,21 @@ fn boot_commands(view: &View, unbooted: &[NodeName], out: &mut String) {
     let Some(first) = unbooted.first() else {
         return;
     };
+    let object = &view.control_plane;
+    let format = object
+        .spec
+        .machine_config
+        .as_ref()
+        .and_then(|config| config.format);
+    if format == Some(MachineConfigFormat::Script) {
+        let (name, namespace) = (object.name_any(), object.namespace().unwrap_or_default());
+        let machines: Vec<&str> = unbooted.iter().map(NodeName::as_str).collect();
+        let machines = machines.join(" ");
+        *out += &format!(
+            "\nTo set them up over SSH:\n  seedbed deliver {name} {machines} -n {namespace}\n"
+        );
+        return;
+    }
     *out += "\nBoot each machine with the user data in its Secret, key \"value\":\n";
     let inventory = &view.control_plane.spec.machines;
     let address = |machine: &NodeName| {
@@ -246,11 +283,8 @@ fn boot_commands(view: &View, unbooted: &[NodeName], out: &mut String) {
 fn kubeconfig_command(view: &View, out: &mut String) {
     let name = view.control_plane.name_any();
     *out += "\nTo use the new cluster:\n";
-    *out += &fetch(
-        view,
-        &secret_names::kubeconfig(&name),
-        &format!("{name}.kubeconfig"),
-    );
+    let namespace = view.control_plane.namespace().unwrap_or_default();
+    *out += &format!("  seedbed kubeconfig {name} -n {namespace} > {name}.kubeconfig\n");
     *out += &format!("  kubectl --kubeconfig {name}.kubeconfig get nodes\n");
 }
 

@@ -1,0 +1,87 @@
+//! `seedbed deliver`: sets up machines that run already, from their Secrets in the seed.
+
+use std::error::Error;
+
+use clap::Args;
+use kube::Api;
+
+use super::inventory::{Inventory, SshConfig, ask};
+use super::seed;
+use crate::deliver::{Delivery, Options, Target, say};
+
+/// Set up running machines over SSH.
+///
+/// Checks all machines, and then runs the script of each one's machine config there (spec.machineConfig.format: Script). A machine
+/// that is set up stays as it is, except that it gets its agent if it lacks one. Uses the current kubeconfig, and your own ssh
+/// with its configuration. The user on the machines is root, or has sudo without a password.
+#[derive(Args)]
+pub(super) struct Deliver {
+    /// Name of a ControlPlane, or else of an EtcdCluster, or else of a NodePool.
+    name: String,
+
+    /// Machines of its spec. Default: all but spares.
+    #[arg(value_name = "MACHINE")]
+    machines: Vec<String>,
+
+    /// Only check the machines.
+    #[arg(long)]
+    check: bool,
+
+    /// Do not ask before connecting. Whoever can edit the object decides where your SSH key is used, and what runs there.
+    #[arg(short, long)]
+    yes: bool,
+
+    #[command(flatten)]
+    options: Options,
+
+    #[command(flatten)]
+    ssh: SshConfig,
+
+    /// Namespace. Default: the current context's.
+    #[arg(short, long)]
+    namespace: Option<String>,
+}
+
+pub(super) async fn deliver(args: Deliver) -> Result<(), Box<dyn Error>> {
+    let (client, namespace) = seed::connect(args.namespace).await?;
+    let inventory = Inventory::find(&client, &namespace, &args.name).await?;
+    let secrets = Api::namespaced(client, &namespace);
+    let mut targets: Vec<Target> = Vec::new();
+    for name in &args.machines {
+        if targets.iter().all(|target| target.host.name != *name) {
+            let host = inventory.host(name)?;
+            targets.push(inventory.awaited_target(&secrets, host).await?);
+        }
+    }
+    for host in inventory.hosts.iter().filter(|_| args.machines.is_empty()) {
+        match inventory.target(&secrets, host).await? {
+            Some(target) => targets.push(target),
+            None => say(&host.name, "has no machine config, and is left out"),
+        }
+    }
+    if targets.is_empty() {
+        let (title, name) = (&inventory.title, &inventory.arguments);
+        return Err(format!(
+            "no listed machine of {title} has a machine config; see seedbed status {name}"
+        )
+        .into());
+    }
+    for Target { host, .. } in &targets {
+        say(&host.name, &format!("ssh {}", host.destination));
+    }
+    if !args.yes
+        && !matches!(
+            &*ask("Connect to these, as root? [y/N]")?,
+            "y" | "Y" | "yes"
+        )
+    {
+        return Err("nothing was done; answer y, or add --yes".into());
+    }
+    let ssh = args.ssh.open()?;
+    let delivery = Delivery::check(&ssh, &targets, &args.options).await?;
+    match args.check {
+        true => delivery.describe(),
+        false => delivery.run().await?,
+    }
+    Ok(())
+}

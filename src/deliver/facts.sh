@@ -1,0 +1,56 @@
+# Prints what a machine is like, as lines "@NAME VALUE", and changes nothing.
+# Arguments: the CA's certificate, the file with the first boot's progress, the kubelet's resolv.conf, the virtual IP or "".
+# shellcheck shell=sh
+fact() { echo "@$*"; }
+each() { while read -r value; do fact "$1" "$value"; done; }
+has() { command -v "$1" >/dev/null; }
+exec 2>/dev/null
+
+fact time "$(date +%s)"
+fact hostname "$(uname -n)"
+fact architecture "$(uname -m)"
+fact machine-id "$(cat /etc/machine-id)"
+fact cpus "$(nproc)"
+fact memory "$(sed -n 's/^MemTotal: *\([0-9]*\).*/\1/p' /proc/meminfo)"
+fact disk "$(df -Pk /var/lib | awk 'NR == 2 { print $4 }')"
+fact glibc "$(getconf GNU_LIBC_VERSION | cut -d' ' -f2)"
+[ ! -d /run/systemd/system ] || fact systemd yes
+[ -e /sys/fs/cgroup/cgroup.controllers ] || fact cgroup-v1 yes
+sed 1d /proc/swaps | cut -d' ' -f1 | each swap
+ip -o address show scope global | awk '!/ deprecated| temporary/ { print $4, (/ dynamic/ ? "dynamic" : "static") }' | each address
+ip -o address show | awk '{ sub("/.*", "", $4); print $4 }' | each own
+{ ip route get 192.0.2.1 || ip route get 2001:db8::1; } | sed -n 's/.* src \([^ ]*\).*/\1/p' | each source
+cat /proc/net/tcp /proc/net/tcp6 | awk '$4 == "0A" { sub(".*:", "", $2); print $2 }' | sort -u | each port
+
+for program in ip curl wget tar gzip ctr runc; do ! has $program || fact program $program; done
+[ ! -e /usr/bin/kubelet ] || fact kubelet "$(/usr/bin/kubelet --version | cut -d' ' -f2)"
+! has containerd || fact containerd "$(containerd --version | cut -d' ' -f3)"
+for socket in /run/containerd/containerd.sock /var/run/crio/crio.sock /var/run/cri-dockerd.sock; do
+    [ ! -S $socket ] || fact socket $socket
+done
+# A module that is built into the kernel may have no folder in /sys/module.
+grep -qw overlay /proc/filesystems || modprobe -nq overlay || fact missing-module overlay
+[ -d /proc/sys/net/bridge ] || modprobe -nq br_netfilter || fact missing-module br_netfilter
+! systemctl is-active -q systemd-resolved || [ ! -e /run/systemd/resolve/resolv.conf ] || fact resolved yes
+if [ -e "$3" ]; then awk '$1 == "nameserver" { print $2 }' "$3" | each nameserver; else fact missing-resolv-conf yes; fi
+for folder in /etc/ca-certificates /etc/pki/ca-trust /etc/pki/tls/certs /usr/local/share/ca-certificates /usr/share/ca-certificates; do
+    [ ! -d $folder ] || fact ca-directory $folder
+done
+! systemctl is-active -q firewalld || fact firewall firewalld
+! ufw status | grep -q 'Status: active' || fact firewall ufw
+
+[ ! -e "$1" ] || fact identity "$(sed '/^-----END/q' "$1" | sha256sum | head -c 64)"
+[ ! -e "$2" ] || fact progress "$(cat "$2")"
+for file in /etc/kubernetes/kubelet.conf /etc/kubernetes/manifests/*; do [ ! -e "$file" ] || fact kubernetes "$file"; done
+[ ! -e /etc/kubernetes/manifests/seedbed-agent.yaml ] || fact agent yes
+! systemctl is-active -q seedbed-deliver || fact delivering yes
+[ ! -S /run/containerd/containerd.sock ] || timeout 20 ctr -n k8s.io images list -q | grep '^seedbed\.invalid/' | each image
+
+# Whoever has the address answers ARP or neighbour discovery, even if it drops everything else.
+if [ "$4" ] && [ ! -e "$1" ]; then
+    # shellcheck disable=SC2016
+    timeout 1 bash -c 'echo >"/dev/udp/$1/9"' bash "$4"
+    sleep 0.3
+    ! ip neighbour show "$4" | grep -q REACHABLE || fact virtual-ip-answers yes
+fi
+exit 0

@@ -1,0 +1,96 @@
+//! Sends a machine its script, has systemd run it, and follows it. It goes on while the connection is lost.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use super::{Program, Session, SshError, say};
+use crate::domain::{sha256_hex, untrusted};
+
+/// Takes a folder and the SHA-256 of standard input, which becomes the name of the file once that is whole.
+const UPLOAD: &str = r#"umask 077 && mkdir -p "$1" && trap 'rm -f "$1/$$"' EXIT && cat >"$1/$$" || exit
+[ "$(sha256sum <"$1/$$" | head -c 64)" = "$2" ] || { echo "the upload is damaged" >&2; exit 1; }
+mv "$1/$$" "$1/$2""#;
+
+/// Keys stay in memory. The binary is too large for that.
+const SCRIPTS: &str = "/run/seedbed-deliver/scripts";
+const PROGRAMS: &str = "/var/lib/seedbed/programs";
+
+/// How often in a row a lost connection is made again, and the pause before.
+const TRIES: u32 = 24;
+const PAUSE: Duration = Duration::from_secs(5);
+/// Lines that an error shows.
+const LAST_LINES: usize = 12;
+
+/// Runs `script`, and then imports the image of `program`. Returns why that has failed, for people.
+pub(super) async fn run(
+    session: &Session,
+    name: &str,
+    script: &str,
+    program: Option<&Program>,
+    again: bool,
+) -> Result<(), String> {
+    let (hash, mut last) = (sha256_hex(script), VecDeque::new());
+    let all = async {
+        let upload = async |folder, hash: &str, bytes: &[u8]| {
+            patiently(name, async || {
+                session.run(UPLOAD, &[folder, hash], bytes).await
+            })
+            .await
+        };
+        if let Some(program) = program {
+            say(name, "sending Seedbed");
+            upload(PROGRAMS, &program.sha256, &program.bytes).await?;
+        }
+        upload(SCRIPTS, &hash, script.as_bytes()).await?;
+        let (script, mut seen) = (format!("{SCRIPTS}/{hash}"), 0_usize);
+        let binary = program.map(|program| format!("{PROGRAMS}/{}", program.sha256));
+        let image = program.map_or("", |program| &program.image);
+        let follow = async || {
+            let (again, next) = (if again { "again" } else { "" }, (seen + 1).to_string());
+            let binary = binary.as_deref().unwrap_or_default();
+            let arguments = [
+                &next,
+                include_str!("unit.sh"),
+                &script,
+                again,
+                binary,
+                image,
+            ];
+            let take = |line: String| {
+                let Some(line) = line.strip_prefix('|') else {
+                    return;
+                };
+                seen += 1;
+                line.strip_prefix("seedbed: ")
+                    .inspect(|step| say(name, step));
+                last.push_back(untrusted(line, 300));
+                last.drain(..last.len().saturating_sub(LAST_LINES));
+            };
+            session
+                .follow(include_str!("start.sh"), &arguments, &[], take)
+                .await
+        };
+        patiently(name, follow).await
+    };
+    let done = all.await;
+    done.map(|()| say(name, "is set up")).map_err(|error| {
+        let lines: String = last.iter().flat_map(|line| ["\n    ", line]).collect();
+        format!("{name}: {error}{lines}")
+    })
+}
+
+async fn patiently<T>(
+    name: &str,
+    mut step: impl AsyncFnMut() -> Result<T, SshError>,
+) -> Result<T, SshError> {
+    for _ in 1..TRIES {
+        match step().await {
+            Err(SshError::Lost(why)) => say(name, &format!("connection lost, trying again. {why}")),
+            done => return done,
+        }
+        sleep(PAUSE).await;
+    }
+    step().await
+}

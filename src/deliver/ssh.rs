@@ -1,0 +1,237 @@
+//! Runs scripts as root with the system's `ssh`, so that the user's keys, jump hosts and known hosts apply as they are.
+
+use std::cell::RefCell;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use tempfile::TempDir;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::TcpListener;
+use tokio::process::Command;
+use tokio::time::timeout;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::domain::{HostPort, shell_word, show, untrusted};
+
+/// The only command line that a login shell gets to see. It is the same in every shell, and its argument is base64.
+const AS_ROOT: &str = "sh -c 's=$(echo \"$1\" | base64 -d); [ \"$(id -u)\" = 0 ] && exec sh -c \"$s\"; \
+                       sudo -n true 2>/dev/null || exit 77; exec sudo -n sh -c \"$s\"' sh";
+const NO_ROOT: i32 = 77;
+/// The exit code of `ssh` itself.
+const BROKEN: i32 = 255;
+
+/// One connection for all commands, and none of the user's settings for interactive sessions. None relaxes a check.
+const SETTINGS: [&str; 7] = [
+    "ControlMaster=auto",
+    "ControlPersist=600",
+    "ConnectTimeout=30",
+    "ServerAliveInterval=5",
+    "ServerAliveCountMax=6",
+    "RemoteCommand=none",
+    "ClearAllForwardings=yes",
+];
+
+/// How long one script may take, with what it waits for.
+const LONGEST: Duration = Duration::from_secs(30 * 60);
+/// Most bytes that a script may print, and most of one line and of its errors.
+const OUTPUT_BYTES: u64 = 64 << 20;
+const LINE_BYTES: u64 = 4096;
+/// Most lines that are kept.
+const LINES: usize = 4096;
+
+/// Why a script has not succeeded.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SshError {
+    #[error(
+        "ssh.destination {0} is not [user@]host or an alias of your SSH configuration; correct it"
+    )]
+    Destination(String),
+    #[error("cannot run ssh; install OpenSSH's client")]
+    Start(#[from] io::Error),
+    #[error("`ssh {0}` fails as said above; make it work, or correct ssh.destination")]
+    Connect(String),
+    #[error("the connection is lost: {0}")]
+    Lost(String),
+    #[error(
+        "sudo is missing or asks for a password; log in as root, or give the user NOPASSWD in /etc/sudoers.d"
+    )]
+    NoRoot,
+    #[error("it has not ended within {} minutes", LONGEST.as_secs() / 60)]
+    Slow,
+    #[error("{0}")]
+    Failed(String),
+}
+
+/// The connections of one command. They end with it.
+pub(crate) struct Ssh {
+    config: Option<PathBuf>,
+    sockets: TempDir,
+    sessions: RefCell<Vec<Session>>,
+}
+
+/// A connection to one machine. It is made again if it breaks.
+#[derive(Clone)]
+pub(crate) struct Session {
+    config: Option<PathBuf>,
+    socket: PathBuf,
+    destination: String,
+}
+
+impl Ssh {
+    /// `config` replaces the user's configuration file.
+    pub(crate) fn new(config: Option<&Path>) -> io::Result<Self> {
+        Ok(Self {
+            config: config.map(Path::to_owned),
+            // The path of a socket has to be short.
+            sockets: TempDir::with_prefix_in("seedbed-", "/tmp")?,
+            sessions: RefCell::default(),
+        })
+    }
+
+    /// Connects, unless that has happened. Only here may `ssh` ask for a password, or whether to trust a host.
+    pub(crate) async fn connect(&self, destination: &str) -> Result<Session, SshError> {
+        let may_be = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.:/@".contains(&byte);
+        if destination.is_empty()
+            || destination.starts_with('-')
+            || !destination.bytes().all(may_be)
+        {
+            return Err(SshError::Destination(show(destination)));
+        }
+        let known = self.sessions.borrow().clone();
+        if let Some(session) = known.iter().find(|one| one.destination == destination) {
+            return Ok(session.clone());
+        }
+        let session = Session {
+            config: self.config.clone(),
+            socket: self.sockets.path().join(known.len().to_string()),
+            destination: destination.to_owned(),
+        };
+        let mut ssh = Command::from(session.command(&[]));
+        ssh.arg("true").stdin(Stdio::null()).stdout(Stdio::null());
+        if !ssh.status().await?.success() {
+            return Err(SshError::Connect(destination.to_owned()));
+        }
+        self.sessions.borrow_mut().push(session.clone());
+        Ok(session)
+    }
+}
+
+impl Drop for Ssh {
+    fn drop(&mut self) {
+        for session in self.sessions.get_mut() {
+            // One that does not hear this ends by itself.
+            let _ = session.command(&["-O", "exit"]).output();
+        }
+    }
+}
+
+impl Session {
+    fn command(&self, options: &[&str]) -> std::process::Command {
+        let mut ssh = std::process::Command::new("ssh");
+        if let Some(config) = &self.config {
+            ssh.arg("-F").arg(config);
+        }
+        ssh.args(SETTINGS.iter().flat_map(|setting| ["-o", setting]));
+        ssh.args(["-a", "-x", "-T", "-S"]).arg(&self.socket);
+        ssh.args(options).args(["--", &self.destination]);
+        ssh
+    }
+
+    /// Runs a script as root, with `input`. Returns the lines that it prints. Neither script nor arguments are secret.
+    pub(crate) async fn run(
+        &self,
+        script: &str,
+        arguments: &[&str],
+        input: &[u8],
+    ) -> Result<Vec<String>, SshError> {
+        let mut lines = Vec::new();
+        let keep = |line| lines.extend((lines.len() < LINES).then_some(line));
+        self.follow(script, arguments, input, keep).await?;
+        Ok(lines)
+    }
+
+    /// The same, but hands over each line as it comes.
+    pub(crate) async fn follow(
+        &self,
+        script: &str,
+        arguments: &[&str],
+        input: &[u8],
+        mut take: impl FnMut(String),
+    ) -> Result<(), SshError> {
+        let words: Vec<String> = arguments.iter().map(|word| shell_word(word)).collect();
+        let script = format!(
+            "export LC_ALL=C PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin\nset -- {}\n{script}",
+            words.join(" ")
+        );
+        let mut ssh = Command::from(self.command(&["-o", "BatchMode=yes"]));
+        ssh.arg(format!("{AS_ROOT} {}", STANDARD.encode(script)));
+        ssh.stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped());
+        let mut child = ssh.kill_on_drop(true).spawn()?;
+        let pipes = (child.stdin.take(), child.stdout.take(), child.stderr.take());
+        let (Some(mut stdin), Some(stdout), Some(mut stderr)) = pipes else {
+            return Err(io::Error::other("ssh has no pipes").into());
+        };
+        // A script that ends early says why.
+        let writing = async move { drop(stdin.write_all(input).await) };
+        let reading = async {
+            let (mut stdout, mut line) = (BufReader::new(stdout.take(OUTPUT_BYTES)), Vec::new());
+            while let Ok(1..) = (&mut stdout)
+                .take(LINE_BYTES)
+                .read_until(b'\n', &mut line)
+                .await
+            {
+                take(String::from_utf8_lossy(line.trim_ascii_end()).into_owned());
+                line.clear();
+            }
+        };
+        let mut said = Vec::new();
+        let hearing = async {
+            let _ = (&mut stderr).take(LINE_BYTES).read_to_end(&mut said).await;
+            let _ = tokio::io::copy(&mut stderr, &mut tokio::io::sink()).await;
+        };
+        let all = async { tokio::join!(writing, reading, hearing, child.wait()).3 };
+        let status = timeout(LONGEST, all).await.map_err(|_| SshError::Slow)??;
+        let said = untrusted(&String::from_utf8_lossy(said.trim_ascii()), 1024);
+        match status.code() {
+            Some(0) => Ok(()),
+            Some(NO_ROOT) => Err(SshError::NoRoot),
+            Some(BROKEN) | None => Err(SshError::Lost(said)),
+            Some(_) => Err(SshError::Failed(said)),
+        }
+    }
+
+    /// A port on loopback that leads to `to` as this machine reaches it, until the handle is dropped.
+    pub(crate) async fn tunnel(
+        &self,
+        to: &HostPort,
+    ) -> io::Result<(SocketAddr, AbortOnDropHandle<()>)> {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+        let (local, session, to) = (listener.local_addr()?, self.clone(), to.to_string());
+        let accepting = tokio::spawn(async move {
+            while let Ok((mut stream, _)) = listener.accept().await {
+                let mut ssh = Command::from(session.command(&["-o", "BatchMode=yes", "-W", &to]));
+                ssh.stdin(Stdio::piped())
+                    .stdout(Stdio::piped())
+                    .stderr(Stdio::null());
+                let child = ssh.kill_on_drop(true).spawn();
+                tokio::spawn(async move {
+                    let mut child = child.ok()?;
+                    let (mut from, mut to) = (child.stdout.take()?, child.stdin.take()?);
+                    let (mut reader, mut writer) = stream.split();
+                    tokio::select! {
+                        copied = tokio::io::copy(&mut reader, &mut to) => copied.ok(),
+                        copied = tokio::io::copy(&mut from, &mut writer) => copied.ok(),
+                    }
+                });
+            }
+        });
+        Ok((local, AbortOnDropHandle::new(accepting)))
+    }
+}

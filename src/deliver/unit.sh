@@ -1,0 +1,34 @@
+# What the unit seedbed-deliver runs. Arguments: the script, its argument, and Seedbed's binary with the name of its image or "".
+# shellcheck shell=sh
+set -eu
+folder=/run/seedbed-deliver
+exec >>$folder/log 2>&1
+# Not in /var/tmp, where hardened systems run no program.
+root=/var/lib/seedbed/programs/image
+trap 'test -e $folder/done || : >$folder/failed; rm -rf $folder/scripts "${root%/*}"' EXIT
+
+# The files of the Dockerfile's image, with this machine's C library and CAs.
+import_image() {
+    echo "seedbed: importing $2"
+    files=$root/files
+    install -D -m 755 "$1" "$files/usr/local/bin/seedbed"
+    ldd "$files/usr/local/bin/seedbed" | grep -o '/[^ :]*' | grep -v "^$root" | while read -r library; do
+        install -D -m 755 "$library" "$files$library"
+    done
+    for cas in /etc/pki/tls/certs/ca-bundle.crt /etc/ssl/certs/ca-certificates.crt; do
+        [ ! -e $cas ] || install -D -m 644 $cas "$files/etc/ssl/certs/ca-certificates.crt"
+    done
+    chroot "$files" /usr/local/bin/seedbed --version
+    cd "$root"
+    tar -cf layer.tar -C files .
+    case $(uname -m) in x86_64) arch=amd64 ;; *) arch=arm64 ;; esac
+    printf '{"architecture":"%s","os":"linux","config":{"User":"65532:65532","Entrypoint":["/usr/local/bin/seedbed"]},%s}' \
+        $arch "\"rootfs\":{\"type\":\"layers\",\"diff_ids\":[\"sha256:$(sha256sum <layer.tar | head -c 64)\"]}" >config.json
+    printf '[{"Config":"config.json","RepoTags":["%s"],"Layers":["layer.tar"]}]' "$2" >manifest.json
+    # Pinned, because a kubelet that deletes it as unused could never pull it again.
+    tar -cf - manifest.json config.json layer.tar | ctr -n k8s.io images import --local --label io.cri-containerd.pinned=pinned -
+}
+
+/bin/sh "$1" "$2"
+[ ! "$3" ] || import_image "$3" "$4"
+: >$folder/done
