@@ -33,6 +33,14 @@ concurrency: 8
 # Port of /healthz, /readyz and /metrics.
 healthPort: 8080
 
+# For an operator in the cluster that it manages, which must not depend on that cluster's network plugin or kube-proxy.
+# `seedbed up` sets both. With hostNetwork, each replica needs a Node of its own, and healthPort is open on that Node.
+hostNetwork: false
+# Where the operator reaches its own cluster's API. An empty host: at the Service `kubernetes`.
+apiServer:
+  host: ""
+  port: 6443
+
 crds:
   # Install the CustomResourceDefinitions with the release, and upgrade them with it. If a cluster has
   # several releases, only one can install them: that of the latest version. With --take-ownership,

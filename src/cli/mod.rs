@@ -15,11 +15,15 @@ use crate::runtime::settings::Settings;
 mod agent;
 mod certs;
 mod crds;
+mod deliver;
 mod diff;
 mod explain;
 pub mod import;
+mod init;
 mod input;
+mod inventory;
 mod join_command;
+mod kubeconfig;
 mod machines;
 pub(crate) mod manifest;
 mod objects;
@@ -27,8 +31,10 @@ mod plan;
 mod reboot;
 mod render;
 mod renew;
+mod reset;
 mod seed;
 pub mod status;
+mod up;
 mod warnings;
 
 /// Highly available Kubernetes control planes on your own machines.
@@ -41,6 +47,11 @@ pub struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
+    Init(init::Init),
+    Up(up::Up),
+    Deliver(deliver::Deliver),
+    Reset(reset::Reset),
+    Kubeconfig(kubeconfig::Kubeconfig),
     Status(status::Status),
     Plan(plan::Plan),
     Explain(explain::Explain),
@@ -61,6 +72,9 @@ enum Command {
     /// Restart the kubelet for a change that the agent has recorded, as systemd does.
     #[command(hide = true)]
     RestartKubelet(crate::agent::Settings),
+    /// Compete for the virtual IP and forward its connections, as systemd does.
+    #[command(hide = true)]
+    VirtualIp(crate::virtual_ip::Machine),
 }
 
 /// Parses the command line and runs the command.
@@ -71,42 +85,9 @@ pub fn run() -> ExitCode {
         Command::Diff(_) | Command::Status(_) | Command::Explain(_) | Command::Plan(_) => {
             ExitCode::from(2)
         }
-        Command::Operator(_)
-        | Command::Agent(_)
-        | Command::RestartKubelet(_)
-        | Command::Crds
-        | Command::Import(_)
-        | Command::JoinCommand(_)
-        | Command::Render(_)
-        | Command::Certs(_)
-        | Command::Reboot(_)
-        | Command::Renew(_) => ExitCode::FAILURE,
+        _ => ExitCode::FAILURE,
     };
-    let done: Result<ExitCode, Box<dyn Error>> = match command {
-        Command::Operator(settings) => operator(*settings).map(|()| ExitCode::SUCCESS),
-        Command::Agent(settings) => agent::agent(&settings).map(|()| ExitCode::SUCCESS),
-        Command::RestartKubelet(settings) => {
-            agent::restart_kubelet(&settings).map(|()| ExitCode::SUCCESS)
-        }
-        Command::Crds => crds::print()
-            .map(|()| ExitCode::SUCCESS)
-            .map_err(Into::into),
-        Command::Diff(args) => diff(args),
-        Command::Import(args) => {
-            import::import(&args, &mut io::stdout().lock(), &mut io::stderr().lock())
-                .map(|()| ExitCode::SUCCESS)
-        }
-        Command::JoinCommand(args) => join_command(args).map(|()| ExitCode::SUCCESS),
-        Command::Render(render) => {
-            render::render(&render, &mut io::stdout().lock()).map(|()| ExitCode::SUCCESS)
-        }
-        Command::Status(args) => status(args),
-        Command::Explain(args) => explain(args),
-        Command::Plan(args) => plan(args),
-        Command::Certs(args) => certs(args).map(|()| ExitCode::SUCCESS),
-        Command::Reboot(args) => reboot(args).map(|()| ExitCode::SUCCESS),
-        Command::Renew(args) => renew(args).map(|()| ExitCode::SUCCESS),
-    };
+    let done = carry_out(command);
     match done {
         Ok(code) => code,
         // The reader, such as `head`, has seen enough.
@@ -130,53 +111,41 @@ fn choose_crypto() {
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
 }
 
-fn diff(args: diff::Diff) -> Result<ExitCode, Box<dyn Error>> {
-    choose_crypto();
-    crate::runtime::executor()?.block_on(diff::diff(args, &mut io::stdout()))
+fn carry_out(command: Command) -> Result<ExitCode, Box<dyn Error>> {
+    let (out, notes) = (&mut io::stdout(), &mut io::stderr());
+    match command {
+        Command::Diff(args) => return block_on(diff::diff(args, out)),
+        Command::Status(args) => return block_on(status::status(args, out)),
+        Command::Explain(args) => return block_on(explain::explain(args, out)),
+        Command::Plan(args) => return block_on(plan::plan(args, out)),
+        Command::Operator(settings) => {
+            block_on(async { Ok(crate::operator::run(*settings).await?) })?;
+        }
+        Command::Agent(settings) => agent::agent(&settings)?,
+        Command::RestartKubelet(settings) => agent::restart_kubelet(&settings)?,
+        Command::VirtualIp(machine) => agent::virtual_ip(&machine)?,
+        Command::Crds => crds::print()?,
+        Command::Import(args) => import::import(&args, out, notes)?,
+        Command::Render(args) => render::render(&args, out)?,
+        Command::JoinCommand(args) => block_on(join_command::join_command(args, out, notes))?,
+        Command::Certs(args) => block_on(certs::certs(args, out))?,
+        Command::Reboot(args) => block_on(reboot::reboot(args, out))?,
+        Command::Renew(args) => block_on(renew::renew(args, out))?,
+        Command::Init(args) => block_on(init::init(args, out))?,
+        Command::Up(args) => block_on(up::up(args, out))?,
+        Command::Deliver(args) => block_on(deliver::deliver(args))?,
+        Command::Reset(args) => block_on(reset::reset(args))?,
+        Command::Kubeconfig(args) => block_on(kubeconfig::kubeconfig(args, out))?,
+    }
+    Ok(ExitCode::SUCCESS)
 }
 
-fn status(args: status::Status) -> Result<ExitCode, Box<dyn Error>> {
+/// Runs a command that talks to others.
+fn block_on<T>(
+    command: impl Future<Output = Result<T, Box<dyn Error>>>,
+) -> Result<T, Box<dyn Error>> {
     choose_crypto();
-    crate::runtime::executor()?.block_on(status::status(args, &mut io::stdout()))
-}
-
-fn join_command(args: join_command::JoinCommand) -> Result<(), Box<dyn Error>> {
-    choose_crypto();
-    crate::runtime::executor()?.block_on(join_command::join_command(
-        args,
-        &mut io::stdout(),
-        &mut io::stderr(),
-    ))
-}
-
-fn explain(args: explain::Explain) -> Result<ExitCode, Box<dyn Error>> {
-    choose_crypto();
-    crate::runtime::executor()?.block_on(explain::explain(args, &mut io::stdout()))
-}
-
-fn plan(args: plan::Plan) -> Result<ExitCode, Box<dyn Error>> {
-    choose_crypto();
-    crate::runtime::executor()?.block_on(plan::plan(args, &mut io::stdout()))
-}
-
-fn certs(args: certs::Certs) -> Result<(), Box<dyn Error>> {
-    choose_crypto();
-    crate::runtime::executor()?.block_on(certs::certs(args, &mut io::stdout()))
-}
-
-fn renew(args: renew::Renew) -> Result<(), Box<dyn Error>> {
-    choose_crypto();
-    crate::runtime::executor()?.block_on(renew::renew(args, &mut io::stdout()))
-}
-
-fn reboot(args: reboot::Reboot) -> Result<(), Box<dyn Error>> {
-    choose_crypto();
-    crate::runtime::executor()?.block_on(reboot::reboot(args, &mut io::stdout()))
-}
-
-fn operator(settings: Settings) -> Result<(), Box<dyn Error>> {
-    choose_crypto();
-    Ok(crate::runtime::executor()?.block_on(crate::operator::run(settings))?)
+    crate::runtime::executor()?.block_on(command)
 }
 
 fn is_broken_pipe(error: &(dyn Error + 'static)) -> bool {

@@ -4,9 +4,9 @@
 //! write the output (`output`, `files`) and describe what has changed since the last run (`change`).
 
 mod change;
-mod files;
+pub(super) mod files;
 mod output;
-mod pki_folder;
+pub(super) mod pki_folder;
 
 use std::collections::BTreeSet;
 use std::error::Error;

@@ -45,6 +45,9 @@ fn every_example_resolves() {
     for entry in std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("examples")).unwrap()
     {
         let name = entry.unwrap().file_name().into_string().unwrap();
+        if !name.ends_with(".yaml") {
+            continue;
+        }
         let documents = documents(&name);
         let inputs = inputs(&documents);
         let mut found = 0;

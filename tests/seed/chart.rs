@@ -64,6 +64,31 @@ fn template(extra: &[&str]) -> Result<Vec<Value>> {
         .collect())
 }
 
+/// `seedbed up` has no Helm, so it carries what Helm renders. `UPDATE=1` writes that file.
+#[test]
+fn up_installs_what_the_chart_renders() -> Result<()> {
+    let (home, folder) = (tempfile::tempdir()?, root().join("src/cli/up"));
+    let (chart, values) = (chart(), folder.join("values.yaml").display().to_string());
+    let release = [
+        "template",
+        "seedbed",
+        &chart,
+        "--namespace",
+        "seedbed-system",
+    ];
+    let settings = ["--values", &values, "--set", "crds.install=false"];
+    let rendered = helm(home.path(), None, &[&release[..], &settings].concat())?;
+    if std::env::var_os("UPDATE").is_some() {
+        std::fs::write(folder.join("operator.yaml"), &rendered)?;
+    }
+    let carried = std::fs::read_to_string(folder.join("operator.yaml"))?;
+    ensure!(
+        carried == rendered,
+        "operator.yaml is out of date; run this test with UPDATE=1"
+    );
+    Ok(())
+}
+
 fn of_kind<'a>(objects: &'a [Value], kind: &str) -> Vec<&'a Value> {
     objects
         .iter()

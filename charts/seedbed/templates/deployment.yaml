@@ -7,6 +7,12 @@ metadata:
     {{- include "seedbed.labels" . | nindent 4 }}
 spec:
   replicas: {{ .Values.replicas }}
+  {{- if .Values.hostNetwork }}
+  # A further pod may find no Node whose port is free.
+  strategy:
+    type: RollingUpdate
+    rollingUpdate: {maxSurge: 0, maxUnavailable: 1}
+  {{- end }}
   selector:
     matchLabels:
       {{- include "seedbed.selector" . | nindent 6 }}
@@ -24,6 +30,9 @@ spec:
     spec:
       serviceAccountName: {{ include "seedbed.serviceAccount" . }}
       automountServiceAccountToken: true
+      {{- if .Values.hostNetwork }}
+      hostNetwork: true
+      {{- end }}
       # Longer than one reconcile may take.
       terminationGracePeriodSeconds: 75
       # The user is that of the image, or one that the cluster chooses: OpenShift refuses pods that name another.
@@ -54,6 +63,12 @@ spec:
             {{- if .Values.image.repository }}
             - name: SEEDBED_IMAGE
               value: {{ include "seedbed.image" . | quote }}
+            {{- end }}
+            {{- if (.Values.apiServer).host }}
+            - name: KUBERNETES_SERVICE_HOST
+              value: {{ .Values.apiServer.host | quote }}
+            - name: KUBERNETES_SERVICE_PORT
+              value: {{ .Values.apiServer.port | default 6443 | quote }}
             {{- end }}
           ports:
             - name: health

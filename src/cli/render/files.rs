@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 /// An operation on a file or folder has failed.
 #[derive(Debug, thiserror::Error)]
 #[error("{path}: cannot {what}")]
-pub(super) struct FileError {
+pub(in crate::cli) struct FileError {
     what: &'static str,
     path: PathBuf,
     #[source]
@@ -16,7 +16,7 @@ pub(super) struct FileError {
 }
 
 /// Adds the operation and the path to an error.
-pub(super) fn context<T>(
+pub(in crate::cli) fn context<T>(
     what: &'static str,
     path: &Path,
     result: io::Result<T>,
@@ -28,24 +28,24 @@ pub(super) fn context<T>(
     })
 }
 
-pub(super) fn make_folder(path: &Path) -> Result<(), FileError> {
+pub(in crate::cli) fn make_folder(path: &Path) -> Result<(), FileError> {
     let made = DirBuilder::new().recursive(true).mode(0o755).create(path);
     context("make folder", path, made)
 }
 
 /// Creates a folder that only its owner can enter. Leaves the mode of an existing one alone, because it may be /tmp.
-pub(super) fn private_folder(path: &Path) -> Result<(), FileError> {
+pub(in crate::cli) fn private_folder(path: &Path) -> Result<(), FileError> {
     let made = DirBuilder::new().recursive(true).mode(0o700).create(path);
     context("make folder", path, made)
 }
 
-pub(super) fn set_mode(path: &Path, mode: u32) -> Result<(), FileError> {
+pub(in crate::cli) fn set_mode(path: &Path, mode: u32) -> Result<(), FileError> {
     let set = fs::set_permissions(path, Permissions::from_mode(mode));
     context("set the mode of", path, set)
 }
 
 /// Writes a file beside its place, and then renames it, so that nobody sees half of it.
-pub(super) fn write_file(path: &Path, mode: u32, content: &[u8]) -> Result<(), FileError> {
+pub(in crate::cli) fn write_file(path: &Path, mode: u32, content: &[u8]) -> Result<(), FileError> {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let new = path.with_file_name(format!(".{}-seedbed-{name}", std::process::id()));
     match fs::remove_file(&new) {
@@ -70,7 +70,7 @@ pub(super) fn write_file(path: &Path, mode: u32, content: &[u8]) -> Result<(), F
 }
 
 /// Puts the folder `new` in the place of `old`, if there is one.
-pub(super) fn replace_folder(new: &Path, old: &Path) -> Result<(), FileError> {
+pub(in crate::cli) fn replace_folder(new: &Path, old: &Path) -> Result<(), FileError> {
     let name = old.file_name().unwrap_or_default().to_string_lossy();
     let aside = old.with_file_name(format!(".old-{name}"));
     remove_folder(&aside)?;
@@ -82,7 +82,7 @@ pub(super) fn replace_folder(new: &Path, old: &Path) -> Result<(), FileError> {
 }
 
 /// Removes a folder and everything in it, if it exists.
-pub(super) fn remove_folder(path: &Path) -> Result<(), FileError> {
+pub(in crate::cli) fn remove_folder(path: &Path) -> Result<(), FileError> {
     match fs::remove_dir_all(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
             context("remove", path, Err(error))
@@ -92,7 +92,7 @@ pub(super) fn remove_folder(path: &Path) -> Result<(), FileError> {
 }
 
 /// Removes whatever is at a path, if anything is.
-pub(super) fn remove(path: &Path) -> Result<(), FileError> {
+pub(in crate::cli) fn remove(path: &Path) -> Result<(), FileError> {
     match fs::remove_file(path) {
         Ok(()) => Ok(()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),

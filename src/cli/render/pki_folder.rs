@@ -29,7 +29,7 @@ use super::files::{FileError, context, private_folder, remove_folder, replace_fo
 const MAX_BATCHES: usize = 4;
 
 #[derive(Debug, thiserror::Error)]
-pub(super) enum PkiError {
+pub(in crate::cli) enum PkiError {
     #[error(transparent)]
     File(#[from] FileError),
     #[error(
@@ -60,7 +60,7 @@ fn lines(problems: &[PkiProblem]) -> String {
 }
 
 /// Everything that machine configs are rendered from, as stored.
-pub(super) struct Pki {
+pub(in crate::cli) struct Pki {
     founding: InitialCluster,
     state: PkiState,
 }
@@ -130,13 +130,13 @@ impl Holder<'_> {
 }
 
 /// The folder, locked against a second render.
-pub(super) struct PkiFolder {
+pub(in crate::cli) struct PkiFolder {
     path: PathBuf,
     _lock: File,
 }
 
 impl PkiFolder {
-    pub(super) fn open(path: &Path) -> Result<Self, PkiError> {
+    pub(in crate::cli) fn open(path: &Path) -> Result<Self, PkiError> {
         private_folder(path)?;
         let folder = context("open", path, File::open(path))?;
         context("lock", path, folder.lock())?;
@@ -147,7 +147,7 @@ impl PkiFolder {
     }
 
     /// Creates what is missing, then reads everything back, so that nothing is rendered before it is stored.
-    pub(super) fn complete(&self, of: Holder<'_>, now: Timestamp) -> Result<Pki, PkiError> {
+    pub(in crate::cli) fn complete(&self, of: Holder<'_>, now: Timestamp) -> Result<Pki, PkiError> {
         let Some(file) = of.founding_file() else {
             let state = self.issue(of, true, now)?;
             let founding = InitialCluster::of_nobody();
@@ -238,7 +238,7 @@ impl PkiFolder {
     }
 
     /// Reads the data of a Secret: one file per key.
-    fn load(&self, secret: &str) -> Result<Option<SecretData>, PkiError> {
+    pub(in crate::cli) fn load(&self, secret: &str) -> Result<Option<SecretData>, PkiError> {
         let folder = self.path.join(secret);
         let entries = match fs::read_dir(&folder) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -261,7 +261,7 @@ impl PkiFolder {
     }
 
     /// Replaces a whole Secret in one step, if it differs. Other files in its folder are removed.
-    fn store(&self, secret: &str, data: &SecretData) -> Result<(), PkiError> {
+    pub(in crate::cli) fn store(&self, secret: &str, data: &SecretData) -> Result<(), PkiError> {
         if self.load(secret)?.as_ref() == Some(data) {
             return Ok(());
         }
