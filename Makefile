@@ -18,7 +18,7 @@ demo: ## run a three-node control plane on this machine; ARGS=--upgrade lets you
 test: ## run all checks and tests, the cheapest first; GROUP="unit offline" runs only these
 	@tests/run.sh $(GROUP)
 
-fuzz: ## fuzz each target for ten minutes, two hours and twenty minutes in all; SECONDS=60 TARGETS="requests keys" for less
+fuzz: ## fuzz each target for ten minutes, two and a half hours in all; SECONDS=60 TARGETS="requests keys" for less
 	@FUZZ_SECONDS=$(or $(SECONDS),600) tests/fuzz.sh $(TARGETS)
 
 soak: ## run the tests that take too long for every run: some hours

@@ -57,6 +57,7 @@ mod pods;
 mod renewal;
 mod reprovision;
 mod scan;
+mod servers;
 mod stage;
 mod stock_kubeadm;
 mod upgrade;

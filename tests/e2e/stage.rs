@@ -123,6 +123,15 @@ pub fn run_alone(test: impl FnOnce(&MachineStage) -> Result<()>) {
     take_turn(AT_ONCE, test);
 }
 
+/// Waits like [`run_alone`], for a test that brings its own machines. Its turn lasts until the result is dropped.
+pub fn alone_without_a_stage() -> impl Drop {
+    let mut turn = Turn::wait(AT_ONCE);
+    // Their seeds would take CPU.
+    turn.stage = None;
+    lock(&TURNS).free.clear();
+    turn
+}
+
 fn take_turn(size: usize, test: impl FnOnce(&MachineStage) -> Result<()>) {
     let mut turn = Turn::wait(size);
     let start = || MachineStage::start().expect("a stage");

@@ -36,6 +36,12 @@ enum Action {
         #[arg(long, default_value_t = 0)]
         machines: u8,
     },
+    /// Start plain servers with SSH, and a laptop on which to try `seedbed up`; they stay until `down`.
+    Servers {
+        /// How many: ubuntu@10.0.0.11 and so on.
+        #[arg(default_value_t = 4, value_parser = clap::value_parser!(u8).range(1..=9))]
+        count: u8,
+    },
     /// Stop everything and remove the state folder.
     Down {
         /// Every testbed that is not in use, including those that interrupted tests left behind.
@@ -83,6 +89,11 @@ pub fn run() -> Result<()> {
         Action::Up { machines } => {
             up::up(&name, machines)?;
             status(&name)
+        }
+        Action::Servers { count } => {
+            up::servers(&name, count)?;
+            say("next: testbed shell laptop; after seedbed init, run fit-to-testbed cluster.yaml");
+            Ok(())
         }
         Action::Down { all: false } => down(&name),
         Action::Down { all: true } => down_all(),

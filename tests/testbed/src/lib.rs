@@ -39,6 +39,7 @@ pub mod seed;
 pub mod seed_access;
 mod seed_commands;
 mod seed_pki;
+pub mod servers;
 pub mod stage;
 pub mod state;
 pub mod up;

@@ -14,6 +14,7 @@ use super::process;
 use super::progress::Progress;
 use super::rootfs::{self, Software};
 use super::seed::{Options, Seed};
+use super::servers::Servers;
 use super::state::StateDir;
 
 /// Most machines that `up` starts. More would not fit into the memory of an ordinary computer.
@@ -31,6 +32,22 @@ pub fn up(name: &str, machines: u8) -> Result<()> {
     if machines > MACHINES_MAX {
         bail!("--machines {machines}: at most {MACHINES_MAX}");
     }
+    let state = fresh(name)?;
+    until_interrupted(&state, || {
+        if machines == 0 {
+            return Seed::start_blocking(&state, &Options::default()).map(drop);
+        }
+        with_machines(&state, machines)
+    })
+}
+
+/// Starts plain servers with SSH instead, and no seed.
+pub fn servers(name: &str, count: u8) -> Result<()> {
+    let state = fresh(name)?;
+    until_interrupted(&state, || Servers::start(&state, count).map(drop))
+}
+
+fn fresh(name: &str) -> Result<StateDir> {
     let state = StateDir::named(name)?;
     if process::recorded(&state)?.iter().any(|p| p.running) {
         bail!("the testbed {name:?} is already running; `testbed down` stops it");
@@ -38,13 +55,7 @@ pub fn up(name: &str, machines: u8) -> Result<()> {
     // Removes old logs, and what a crash or a reboot left behind.
     state.remove()?;
     drop(state);
-    let state = StateDir::named(name)?;
-    until_interrupted(&state, || {
-        if machines == 0 {
-            return Seed::start_blocking(&state, &Options::default()).map(drop);
-        }
-        with_machines(&state, machines)
-    })
+    StateDir::named(name)
 }
 
 fn with_machines(state: &StateDir, count: u8) -> Result<()> {

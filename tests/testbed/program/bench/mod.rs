@@ -5,6 +5,7 @@
 //! operator and seed.
 //!
 //! - `bring_up`: from machines to a control plane, compared with the real kubeadm
+//! - `servers`: `seedbed up` compared with kubeadm, and the virtual IP compared with HAProxy
 //! - `publish`: latency and scale of publishing machine configs
 //! - `idle`, `idle_agents`: cost of a settled operator, without and with many agents
 //! - `tokens`: tokens of many node pools, with `probe` for control planes meanwhile
@@ -38,6 +39,7 @@ mod render;
 mod report;
 mod rollout;
 mod seed;
+mod servers;
 mod tokens;
 mod trio;
 mod upgrade;
@@ -61,6 +63,8 @@ const IDLE: Duration = Duration::from_secs(180);
 pub enum Benchmark {
     /// Time from booted and from powered-off machines to a control plane, compared with the real kubeadm.
     BringUp,
+    /// `seedbed up` on servers with SSH, compared with the real kubeadm, and its virtual IP, compared with HAProxy.
+    Servers,
     /// Time from applying a ControlPlane to its published machine configs.
     Latency,
     /// Many ControlPlanes at once, each count on a fresh seed: time, requests, CPU and memory.
@@ -168,6 +172,9 @@ fn measure(arguments: &Arguments, report: &mut Report) -> Result<()> {
     if arguments.includes(Benchmark::BringUp) {
         let (rounds, watched) = (arguments.rounds, arguments.idle(IDLE));
         on_a_stage(|stage| bring_up::measure(stage, rounds, watched, report))?;
+    }
+    if arguments.includes(Benchmark::Servers) {
+        servers::measure(report)?;
     }
     if arguments.includes(Benchmark::Rollout) {
         on_a_stage(|stage| rollout::measure(stage, report))?;

@@ -170,7 +170,7 @@ fn base(layer: Layer) -> Layer {
 }
 
 /// What kube-proxy calls: iptables (nft variant, as every current distribution), nft, conntrack.
-fn packet_filter(root: &Path) -> Result<Layer> {
+pub fn packet_filter(root: &Path) -> Result<Layer> {
     let programs = [
         "/usr/sbin/xtables-nft-multi",
         "/usr/sbin/nft",

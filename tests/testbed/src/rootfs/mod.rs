@@ -4,6 +4,7 @@
 //!
 //! Nothing here may contain what a user's machine gets from Seedbed: kubelet drop-in, kubelet config, manifests, certificates.
 //! The files of a node are in `assets/node`.
+mod server;
 mod store;
 
 use std::{

@@ -1,0 +1,85 @@
+//! What a user of `seedbed up` has: servers with SSH and nothing else, a jump host in front of them, and a laptop with Seedbed.
+//!
+//! Beside the testbed's own addresses, the servers have those of the README, 10.0.0.11 and so on, and fd00:10::11 and so on. Like
+//! the others, these exist only in the namespaces of this run.
+
+use std::fs;
+use std::net::Ipv4Addr;
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::Result;
+
+use super::build::{self, Component};
+use super::machine::Machine;
+use super::network::{self, Network};
+use super::rootfs::{self, Software};
+use super::state::StateDir;
+use super::{checkout, netns, progress, stage};
+
+const BOOT_LIMIT: Duration = Duration::from_secs(300);
+
+pub struct Servers {
+    /// Has seedbed, kubectl, helm, age, the chart in `/root/charts`, and `fit-to-testbed`. Root reaches the servers as `ubuntu`.
+    pub laptop: Machine,
+    /// Also the mirror of programs.
+    pub jump: Machine,
+    /// `server-1` at 10.0.0.11, and so on.
+    pub servers: Vec<Machine>,
+}
+
+impl Servers {
+    /// Boots so many servers, the jump host and the laptop.
+    pub fn start(state: &StateDir, count: u8) -> Result<Self> {
+        let software = Software::built()?;
+        let rootfs = rootfs::prepare(&software)?.of_servers(&software)?;
+        let network = Network::create(state)?;
+        let machine = |name: &str, number: u8| {
+            let address = Ipv4Addr::new(198, 18, 0, number);
+            let machine = Machine::create(state, &network, &rootfs, name, address, b"")?;
+            for command in [
+                format!("address add 10.0.0.{number}/24 dev eth0"),
+                format!("address add fd00:10::{number}/64 dev eth0 nodad"),
+                // Nothing is forwarded there, but a machine needs some route to reach the addresses of Services.
+                format!("route add default via {}", network::SWITCH),
+                "route add default via fd00:10::1".to_owned(),
+            ] {
+                let mut ip = netns::command(Some(machine.namespace()), "ip");
+                progress::output(ip.args(command.split(' ')))?;
+            }
+            anyhow::Ok(machine)
+        };
+        let servers = (1..=count).map(|number| machine(&format!("server-{number}"), 10 + number));
+        let all = Self {
+            servers: servers.collect::<Result<_>>()?,
+            jump: machine("jump", 3)?,
+            laptop: machine("laptop", 4)?,
+        };
+        all.furnish_laptop()?;
+        let machines = || all.servers.iter().chain([&all.jump, &all.laptop]);
+        machines().try_for_each(Machine::boot)?;
+        machines().try_for_each(|machine| machine.wait_booted(BOOT_LIMIT))?;
+        Ok(all)
+    }
+
+    fn furnish_laptop(&self) -> Result<()> {
+        let folder = self.laptop.file("/usr/local/bin");
+        // Two thirds of a debug build are symbols, which each server would get.
+        let mut strip = Command::new("strip");
+        progress::output(
+            strip
+                .arg("-o")
+                .arg(folder.join("seedbed"))
+                .arg(stage::program()?),
+        )?;
+        for (component, name) in [
+            (Component::Kubernetes, "kubectl"),
+            (Component::Helm, "helm"),
+        ] {
+            fs::copy(build::program(component, name)?, folder.join(name))?;
+        }
+        let mut copy = Command::new("cp");
+        copy.arg("-rL").arg(checkout().join("charts"));
+        progress::output(copy.arg(self.laptop.file("/root"))).map(drop)
+    }
+}
