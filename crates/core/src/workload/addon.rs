@@ -170,7 +170,7 @@ mod tests {
     }
 
     fn gzip(text: &[u8]) -> Vec<u8> {
-        let mut packed = vec![0; text.len() + 64];
+        let mut packed = vec![0; 2 * text.len() + 64];
         let size = Compressor::new(CompressionLvl::fastest()).gzip_compress(text, &mut packed);
         packed.truncate(size.unwrap());
         packed
