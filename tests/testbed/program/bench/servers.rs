@@ -124,16 +124,12 @@ fn ready(laptop: &Machine, hosts: &str) -> Result<String> {
     ])
 }
 
-fn virtual_ip(state: &StateDir, servers: &Servers, report: &mut Report) -> Result<()> {
-    let holds = |server: &&Machine| {
-        let shown = server.exec(&["ip", "address", "show", "to", "10.0.0.10"]);
-        shown.is_ok_and(|shown| !shown.trim().is_empty())
-    };
-    let holder = servers
-        .servers
-        .iter()
-        .find(holds)
-        .context("nobody has the address")?;
+fn beside_haproxy(
+    state: &StateDir,
+    servers: &Servers,
+    holder: &Machine,
+    report: &mut Report,
+) -> Result<()> {
     fs::write(state.join("haproxy.cfg"), HAPROXY)?;
     let mut haproxy = Command::new("haproxy");
     haproxy.args(["-db", "-f"]).arg(state.join("haproxy.cfg"));
@@ -177,6 +173,20 @@ fn virtual_ip(state: &StateDir, servers: &Servers, report: &mut Report) -> Resul
         measured,
         ours >= 0.8 * theirs,
     );
+    Ok(())
+}
+
+fn virtual_ip(state: &StateDir, servers: &Servers, report: &mut Report) -> Result<()> {
+    let holds = |server: &&Machine| {
+        let shown = server.exec(&["ip", "address", "show", "to", "10.0.0.10"]);
+        shown.is_ok_and(|shown| !shown.trim().is_empty())
+    };
+    let holder = servers
+        .servers
+        .iter()
+        .find(holds)
+        .context("nobody has the address")?;
+    beside_haproxy(state, servers, holder, report)?;
 
     let memory = "awk '/^VmRSS/ { print $2 }' /proc/$(systemctl show -p MainPID --value seedbed-virtual-ip)/status";
     let memory = mebibytes(holder.shell_output(memory)?.trim().parse()?);
