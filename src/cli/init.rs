@@ -24,7 +24,7 @@ use crate::versions;
 #[derive(Args)]
 #[command(group(ArgGroup::new("api").args(["virtual_ip", "endpoint"]).multiple(true)))]
 pub(super) struct Init {
-    /// Control-plane machines: [user@]host, or aliases of your SSH configuration. Of an even number, the last is a spare.
+    /// Control-plane machines: host, user@host or aliases of your SSH configuration. Of an even number, the last is a spare.
     #[arg(value_name = "HOST", required = true)]
     hosts: Vec<String>,
 
