@@ -30,6 +30,8 @@
     )
 )]
 
+#[doc(hidden)]
+pub mod capsule;
 pub mod cli;
 pub mod controllers;
 #[doc(hidden)]

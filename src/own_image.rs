@@ -18,6 +18,11 @@ pub fn set(image: String) {
     IMAGE.get_or_init(|| image);
 }
 
+/// The image of this operator. A command has none.
+pub(crate) fn get() -> Option<String> {
+    IMAGE.get().cloned()
+}
+
 /// The image that [`VARIABLE`] names.
 pub(crate) fn from_environment() -> Option<String> {
     let image = std::env::var(VARIABLE).ok();

@@ -313,6 +313,11 @@ fn is_accepted(bound: Bound, size: usize) -> Option<bool> {
             !is_waited_for(1010, crate::runtime::health::tests::scraped(size))
         }
         Bound::ManifestBytes => crate::cli::manifest::is_read(&" ".repeat(size)),
+        Bound::CapsuleBytes => {
+            let mut text = include_bytes!("../../fuzz/corpus/capsule/control-plane").to_vec();
+            text.resize(size, b' ');
+            crate::capsule::Capsule::from_bytes(&text).is_ok()
+        }
         Bound::ManifestNodes => {
             let text = format!("[{}]", vec!["1"; size - 1].join(","));
             crate::cli::manifest::is_read(&text)

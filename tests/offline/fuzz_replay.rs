@@ -10,6 +10,8 @@ mod addons;
 mod agent_report;
 #[path = "../../fuzz/targets/agent_requests.rs"]
 mod agent_requests;
+#[path = "../../fuzz/targets/capsule.rs"]
+mod capsule;
 #[path = "../../fuzz/targets/keys.rs"]
 mod keys;
 #[path = "../../fuzz/targets/kubeadm_configs.rs"]
@@ -41,10 +43,11 @@ mod values;
 
 type Target = (&'static str, fn(&[u8]));
 
-const TARGETS: [Target; 15] = [
+const TARGETS: [Target; 16] = [
     ("addons", addons::run),
     ("agent_report", agent_report::run),
     ("agent_requests", agent_requests::run),
+    ("capsule", capsule::run),
     ("keys", keys::run),
     ("kubeadm_configs", kubeadm_configs::run),
     ("kubeconfigs", kubeconfigs::run),
@@ -114,7 +117,7 @@ macro_rules! replays {
 }
 
 replays! {
-    addons agent_report agent_requests keys kubeadm_configs kubeconfigs ledger machine members nodes objects patches
+    addons agent_report agent_requests capsule keys kubeadm_configs kubeconfigs ledger machine members nodes objects patches
     requests signed values
 }
 

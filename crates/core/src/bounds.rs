@@ -245,6 +245,8 @@ bounds! {
     ChangeBytes = 1_048_576 Bytes, "new files that the operator sends to an agent", "rejected with status 413";
     ManifestBytes = 16_777_216 Bytes, "a manifest for `seedbed render` or `seedbed diff`", "refused in words, unread";
     ManifestNodes = 262_144 Items, "nodes of all YAML documents in such a manifest", "refused in words";
+    CapsuleBytes = 16_777_216 Bytes, "keys, ledger and specs of one cluster, with what they refer to, in a backup or for `seedbed move`",
+        "refused in words";
     KubeadmConfigBytes = 1_048_576 Bytes, "a kubeadm configuration for `seedbed import`", "refused in words, unread";
 }
 

@@ -20,6 +20,7 @@ use crate::domain::untrusted;
 use crate::kube_ext::owner::is_controlled_by;
 use crate::kube_ext::read::get_opt;
 use crate::objects::kept::{self, Kept};
+use crate::own_image;
 
 /// A copy is read again after this time, because somebody may have deleted it.
 const PERIOD: Duration = Duration::from_secs(3600);
@@ -136,8 +137,9 @@ async fn write<K: Stored>(
     }
     let stored = own_copy(object, &api).await?;
     let before = stored.as_ref().and_then(Kept::read).unwrap_or_default();
-    let data = before.following(object, &owned, &brought, ledger).data();
-    let data = data.map_err(|error| Error::Bug(error.to_string()))?;
+    let mut now = before.following(object, &owned, &brought, ledger);
+    now.summary.agent_image = own_image::get();
+    let data = now.data().map_err(|error| Error::Bug(error.to_string()))?;
     let params = PostParams::default();
     let stored = if let Some(stored) = stored {
         stored

@@ -67,6 +67,9 @@ pub struct Summary {
     /// The fields that cannot change while the cluster runs, by path.
     pub immutable: BTreeMap<String, String>,
     pub versions: Versions,
+    /// The image of agents whose spec names none: that of the operator. Another seed has another.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub agent_image: Option<String>,
 }
 
 /// The contents of a copy.
@@ -145,6 +148,7 @@ impl Kept {
             authorities,
             immutable: object.immutable(),
             versions: object.versions().or(before.versions),
+            agent_image: before.agent_image,
         };
         Self {
             summary,

@@ -111,6 +111,14 @@ pub const ANNOTATION_ACCEPT_CLUSTER: &str = "seedbed.dev/accept-cluster";
 /// Annotation on an EtcdCluster: delete the keys of the deleted ControlPlanes with these UIDs, separated by
 /// commas.
 pub const ANNOTATION_DELETE_KEYSPACE: &str = "seedbed.dev/delete-keyspace";
+/// Annotation on a ControlPlane, EtcdCluster or NodePool: another seed manages its cluster, so the operator changes nothing.
+/// The value says which one.
+pub const ANNOTATION_MOVED_TO: &str = "seedbed.dev/moved-to";
+/// Annotation on the same kinds: `seedbed move` has yet to bring all keys, so the operator changes nothing.
+pub const ANNOTATION_MOVING: &str = "seedbed.dev/moving";
+/// Annotation on a ControlPlane: its cluster has managed itself, with a ControlPlane of the same name in this namespace. The
+/// operator gives that one [`ANNOTATION_MOVED_TO`].
+pub const ANNOTATION_HOSTED_IN: &str = "seedbed.dev/hosted-in";
 /// Key of the ledger ConfigMap.
 pub const LEDGER_KEY: &str = "ledger.json";
 
