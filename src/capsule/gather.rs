@@ -16,7 +16,7 @@ use crate::bounds::Bound;
 use crate::controllers::etcd_cluster::ledger_text;
 use crate::controllers::references::contents_of;
 use crate::crd::{ControlPlane, EtcdCluster, NodePool};
-use crate::domain::json_len;
+use crate::domain::weight;
 use crate::kube_ext::guarded::OBJECTS_PER_PAGE;
 use crate::kube_ext::owner::{controller_of, is_controlled_by};
 use crate::kube_ext::read::{Foreign, get_opt, list};
@@ -129,7 +129,7 @@ impl<'a> Reader<'a> {
     }
 
     fn take<T: Serialize>(&mut self, object: T) -> Result<T, CapsuleError> {
-        let left = self.left.checked_sub(json_len(&object));
+        let left = self.left.checked_sub(weight(&object));
         self.left = left.ok_or(CapsuleError::TooLarge)?;
         Ok(object)
     }

@@ -5,6 +5,7 @@
 //! Tokens and Nodes are always read live. Approving a CSR that has changed since it was cached is a conflict.
 
 use std::collections::{BTreeSet, HashMap};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -39,6 +40,8 @@ pub struct WorkloadCache {
     workloads: Mutex<HashMap<String, Workload>>,
     /// What was read a moment ago, before the UID was known.
     clusters: Mutex<Clusters>,
+    /// The etcd of the cluster that this operator runs in has answered with the ID on record.
+    pub(super) knows_own_etcd: AtomicBool,
 }
 
 impl Default for WorkloadCache {
@@ -47,6 +50,7 @@ impl Default for WorkloadCache {
             dialer: Arc::new(Network),
             workloads: Mutex::default(),
             clusters: Mutex::default(),
+            knows_own_etcd: AtomicBool::default(),
         }
     }
 }

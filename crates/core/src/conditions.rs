@@ -103,6 +103,10 @@ reasons! {
     NotPaused
     /// `spec.paused` is set. The operator changes nothing until you remove it.
     Paused
+    /// Another seed manages the cluster, so the operator changes nothing. The message says how to bring it back.
+    Moved
+    /// `seedbed move` has not finished bringing the cluster here. Run it again.
+    Moving
     /// The spec has an invalid value. The message names the field and the fix.
     InvalidSpec
     /// The spec uses a feature that this release does not have.

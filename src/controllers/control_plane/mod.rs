@@ -43,12 +43,14 @@ use self::published::Published;
 use super::error::{Error, Stop};
 use super::kept;
 use super::published_spec::Refused;
+use super::self_hosted;
 use super::unchanged::Unchanged;
 use super::write_status::write_status;
 use crate::controllers::fair_limit::Permit;
 use crate::crd::ControlPlane;
 use crate::domain::{NodeName, UserFile};
 use crate::kube_ext::kubeconfig;
+use crate::objects::hold::Hold;
 use crate::own_image::HasAgent as _;
 use crate::resolve::control_plane::{Inputs, Resolved, resolve};
 
@@ -65,9 +67,14 @@ pub async fn reconcile(
     permit: &mut Permit,
     context: &Context<'_>,
 ) -> Result<Duration, Error> {
-    if object.spec.paused == Some(true) {
+    if let Some(hold) = Hold::of(&*object, object.spec.paused) {
+        context.memory.kept.forget();
         act::pause_etcd(&object, context).await?;
-        return update_status(&object, &Progress::Paused, None, context).await;
+        return update_status(&object, &Progress::Paused(hold), None, context).await;
+    }
+    // Its EtcdCluster goes on: it changes no member of a cluster with another ID, and a person may accept that ID.
+    if let Some(hold) = self_hosted::restored(&object, context).await? {
+        return update_status(&object, &Progress::Paused(hold), None, context).await;
     }
     if let Some(pause) = kept::take_back(&*object, permit, &context.memory.kept, context).await? {
         return Ok(pause);

@@ -17,7 +17,7 @@ use super::uncordon::uncordon;
 use super::{leaders, leftovers};
 use crate::conditions::{EventReason, READY, is_true};
 use crate::controllers::error::{Error, Stop};
-use crate::controllers::kubelet_signer;
+use crate::controllers::{kubelet_signer, self_hosted};
 use crate::crd::ControlPlane as ControlPlaneObject;
 use crate::domain::{CaKeyPlacement, ControlPlane, KubeVersion, Machine, NodeName};
 use crate::kube_ext::call::CallError;
@@ -87,6 +87,10 @@ pub async fn probe(
         }
     }
     if let Some(client) = through {
+        if let Err(error) = self_hosted::hold_inner(object, &client).await {
+            let problem = format!("holding the cluster's own ControlPlane: {error}");
+            live.problems.push(problem);
+        }
         let endpoint = object.spec.endpoint.as_ref();
         if endpoint.is_some_and(|endpoint| endpoint.virtual_ip.is_some()) {
             live.virtual_ip = workload::virtual_ip(&client).await;

@@ -7,13 +7,14 @@ use crate::controllers::machines::rollout_status::Standing;
 use crate::controllers::published_spec::{Refused, is_about_the_spec};
 use crate::crd::{ControlPlane, EtcdCluster};
 use crate::domain::{NodeName, Problem};
+use crate::objects::hold::Hold;
 use crate::resolve::control_plane::Resolved;
 use crate::rollout::{Closed, Decision, Upgrade};
 
 /// The stage at which a reconcile has ended. The status keeps what it says about later ones.
 pub enum Progress<'a> {
-    /// The object is paused, so nothing was checked.
-    Paused,
+    /// The object is paused or held, so nothing was checked.
+    Paused(Hold),
     /// The spec cannot be resolved.
     Invalid(&'a Observed, &'a [Problem]),
     /// Some machine configs are missing or out of date.
@@ -72,7 +73,7 @@ impl Progress<'_> {
     /// What was read from the seed, if the reconcile got that far.
     pub fn observed(&self) -> Option<&Observed> {
         match self {
-            Self::Paused => None,
+            Self::Paused(_) => None,
             Self::Invalid(observed, _)
             | Self::Blocked(observed, ..)
             | Self::Probed(observed, ..) => Some(observed),
@@ -82,7 +83,7 @@ impl Progress<'_> {
     /// The resolved spec, if the reconcile got that far.
     pub fn resolved(&self) -> Option<&Resolved> {
         match self {
-            Self::Paused | Self::Invalid(..) => None,
+            Self::Paused(_) | Self::Invalid(..) => None,
             Self::Blocked(_, resolved, _) | Self::Probed(_, resolved, _) => Some(resolved),
         }
     }

@@ -12,6 +12,7 @@ use crate::controllers::published_spec::Uptake;
 use crate::controllers::requeue::{pause, requeue_stalled};
 use crate::crd::{ControlPlaneStatus, RolloutPhase, RolloutStep, RolloutStrategy};
 use crate::domain::{CaKeyPlacement, ControlPlane};
+use crate::objects::hold::Hold;
 
 /// Requeue time of a control plane that is ready.
 const SETTLED: Duration = Duration::from_secs(30);
@@ -34,7 +35,8 @@ pub fn requeue(facts: &Facts<'_>, status: &ControlPlaneStatus, stable_for: Durat
 
 fn by_progress(facts: &Facts<'_>, status: &ControlPlaneStatus, stable_for: Duration) -> Duration {
     let (resolved, probed) = match facts.progress {
-        Progress::Paused => return Duration::from_secs(600),
+        Progress::Paused(Hold::Restored(_)) => return SETTLED,
+        Progress::Paused(_) => return Duration::from_secs(600),
         Progress::Invalid(_, problems) => return requeue_stalled(problems),
         Progress::Blocked(.., Blocked::Stalled(problems)) => return requeue_stalled(problems),
         Progress::Blocked(.., Blocked::Awaiting(..)) => {

@@ -198,7 +198,7 @@ fn conditions(facts: &Facts<'_>, stored: &ControlPlaneStatus) -> Conditions {
         conditions.set_unrenewed(&recorded_expiry(stored), facts.now);
     }
     match facts.progress {
-        Progress::Paused => conditions.set_paused(),
+        Progress::Paused(hold) => conditions.set_held(hold),
         Progress::Invalid(_, problems) => conditions.set_stalled(problems),
         Progress::Blocked(.., Blocked::Stalled(problems)) => conditions.set_stalled(problems),
         Progress::Blocked(.., Blocked::Awaiting(reason, text)) => {
@@ -232,7 +232,7 @@ fn conditions(facts: &Facts<'_>, stored: &ControlPlaneStatus) -> Conditions {
 /// The rollout as this reconcile has decided it, or else as it is stored. `None`: there is none, or it is paused.
 fn rollout<'a>(progress: &'a Progress<'_>, stored: &'a ControlPlaneStatus) -> Option<Rollout<'a>> {
     let next = match progress {
-        Progress::Paused => return None,
+        Progress::Paused(_) => return None,
         Progress::Probed(_, _, probed) => probed.rollout.as_deref(),
         Progress::Invalid(..) | Progress::Blocked(..) => None,
     };

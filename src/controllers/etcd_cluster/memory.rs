@@ -80,6 +80,11 @@ impl Context<'_> {
         self.memory.backup.put(record, self.clock.monotonic());
     }
 
+    /// Has the ledger ConfigMap read again, because `seedbed move` may bring another.
+    pub fn forget_backup(&self) {
+        self.memory.backup.forget();
+    }
+
     /// Drops the clients, because the cluster may have another CA now.
     pub fn disconnect(&self) {
         self.memory.clients.forget();

@@ -26,6 +26,7 @@ pub(crate) use plan::tests as plan_tests;
 mod rollout;
 mod status;
 
+pub(super) use observe::serving_clusters;
 pub use observed::BackupRecord;
 pub(crate) use observed::ledger_text;
 pub use plan::inputs::announcements_are_over;
@@ -49,6 +50,7 @@ use crate::conditions::first_to_expire;
 use crate::controllers::fair_limit::Permit;
 use crate::crd::EtcdCluster;
 use crate::objects::etcd_cluster::orphaned;
+use crate::objects::hold::Hold;
 use crate::objects::ledger;
 
 /// Requeue time of a paused cluster.
@@ -65,8 +67,10 @@ pub async fn reconcile(
     context: &Context<'_>,
 ) -> Result<Duration, Error> {
     let stored = cluster.status.as_ref();
-    if cluster.spec.paused == Some(true) {
-        let said = status::paused(&cluster, context.clock.now());
+    if let Some(hold) = Hold::of(&*cluster, cluster.spec.paused) {
+        context.memory.kept.forget();
+        context.forget_backup();
+        let said = status::paused(&cluster, &hold, context.clock.now());
         write_status(&*cluster, stored, &said, Fence::ResourceVersion, context).await?;
         return Ok(IDLE_PERIOD);
     }

@@ -90,6 +90,23 @@ pub async fn observe(
     Ok(observed)
 }
 
+/// The cluster IDs of those members that have a leader. For other controllers, which have no memory of `cluster`.
+pub async fn serving_clusters(
+    cluster: &EtcdCluster,
+    shared: &crate::controllers::context::Context,
+) -> Result<Vec<crate::domain::ClusterId>, Error> {
+    let memory = super::memory::Memory::default();
+    let etcd = match Context::new(shared, &memory).connect(cluster).await {
+        Ok(etcd) => etcd,
+        Err(Stop::At(_)) => return Ok(Vec::new()),
+        Err(Stop::Failed(error)) => return Err(error),
+    };
+    let members = read::founded(Some(cluster)).map(probe::members);
+    let views = probe::views(&etcd, &members.unwrap_or_default()).await;
+    let led = views.answers().filter(|(_, it)| it.leader.is_some());
+    Ok(led.map(|(_, answer)| answer.cluster_id).collect())
+}
+
 impl Observed {
     /// Observes the same object again, right before and after a step. Leaves out machines without a member.
     pub async fn again(

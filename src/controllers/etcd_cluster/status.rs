@@ -23,6 +23,7 @@ use crate::crd::{EtcdCluster, EtcdClusterStatus};
 use crate::kube_ext::events::EventSpec;
 use crate::membership::quorum;
 use crate::objects::etcd_cluster::{label, owner};
+use crate::objects::hold::Hold;
 use crate::objects::{adopted, names};
 
 const TYPES: &[&str] = &[
@@ -139,12 +140,16 @@ fn steps(membership: &Membership) -> impl Iterator<Item = EventSpec> {
 }
 
 /// The status of a paused cluster, whose members nobody probes.
-pub fn paused(cluster: &EtcdCluster, now: Timestamp) -> (EtcdClusterStatus, Vec<EventSpec>) {
+pub fn paused(
+    cluster: &EtcdCluster,
+    hold: &Hold,
+    now: Timestamp,
+) -> (EtcdClusterStatus, Vec<EventSpec>) {
     let mut conditions = Conditions::unknown(TYPES);
     if owner(cluster).is_none() {
         conditions.extend(standalone::unknown(cluster));
     }
-    conditions.set_paused();
+    conditions.set_held(hold);
     conditions.set_ready(&[]);
     with_conditions(cluster, conditions, now)
 }

@@ -28,6 +28,14 @@ pub struct Memory {
     kept: Expiring<keep::Attempt>,
 }
 
+impl Memory {
+    /// For an object that is held: `seedbed move` brings and deletes copies meanwhile.
+    pub(crate) fn forget(&self) {
+        self.earlier.forget();
+        self.kept.forget();
+    }
+}
+
 /// A kind with keys that can be read and written in the seed.
 pub(crate) trait Stored:
     Keyed<Status: Serialize + PartialEq + AsRef<[Condition]>>

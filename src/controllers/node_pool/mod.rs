@@ -48,11 +48,15 @@ use crate::controllers::fair_limit::Permit;
 use crate::controllers::machine_secrets::plan::Blocked;
 use crate::crd::NodePool;
 use crate::domain::{self, Problem};
+use crate::objects::hold::Hold;
 use crate::own_image::HasAgent as _;
 use crate::resolve::node_pool::{Inputs, resolve};
 
 /// Requeue time of an object that is gone, or has a new spec that its watch is about to report.
 const GONE: Duration = Duration::from_secs(3600);
+
+/// Requeue time while its ControlPlane is held. No watch tells a pool when that ends.
+const HELD_PERIOD: Duration = Duration::from_secs(10);
 
 /// Reconciles one NodePool. Returns the requeue time.
 pub async fn reconcile(
@@ -60,8 +64,10 @@ pub async fn reconcile(
     permit: &mut Permit,
     context: &Context<'_>,
 ) -> Result<Duration, Error> {
-    if object.spec.paused == Some(true) {
-        return update_status(&object, None, &Progress::Paused, context).await;
+    if let Some(hold) = Hold::of(&*object, object.spec.paused) {
+        // It must not rest once the hold is lifted, although its annotations are as before.
+        context.memory.last.begins();
+        return update_status(&object, None, &Progress::Paused(hold), context).await;
     }
     let last = &context.memory.last;
     let seen = &context.secret_indexes.node_pools;
@@ -70,6 +76,15 @@ pub async fn reconcile(
     }
     last.begins();
     let mut observed = observe::observe(Arc::clone(&object), context).await?;
+    if let Some(control_plane) = &observed.control_plane
+        && let Some(hold) = match Hold::of_move(control_plane) {
+            None => super::self_hosted::restored(control_plane, context).await?,
+            held => held,
+        }
+    {
+        update_status(&object, None, &Progress::Paused(hold), context).await?;
+        return Ok(HELD_PERIOD);
+    }
     let wait = reconcile_once(&mut observed, permit, context).await?;
     let due = context.clock.monotonic() + wait;
     last.ended(&object, &observed.secrets, due);

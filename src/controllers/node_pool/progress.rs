@@ -16,6 +16,7 @@ use crate::controllers::published_spec::is_about_the_spec;
 use crate::crd::{RolloutStrategy, WorkerRolloutStatus};
 use crate::domain::{NodeName, NodePool, Problem};
 use crate::machine::Accounts;
+use crate::objects::hold::Hold;
 use crate::objects::release;
 use crate::rollout::workers::Decision;
 use crate::rollout::{Closed, ServedCertificates};
@@ -24,8 +25,8 @@ use crate::workload::{NodeView, is_revision};
 
 /// How far a reconcile got.
 pub enum Progress {
-    /// The object is paused, so nothing was checked.
-    Paused,
+    /// The object is paused or held, so nothing was checked.
+    Paused(Hold),
     /// The pool waits for something, or needs a person.
     Blocked(Blocked),
     /// Everything is published, and the Nodes were reconciled.

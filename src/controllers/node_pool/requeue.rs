@@ -44,7 +44,7 @@ pub fn unmoved_for(status: &NodePoolStatus, now: Timestamp) -> Duration {
 /// Time until the next reconcile if no event comes first. `stable_for` is how long the status has not changed.
 pub fn requeue(progress: &Progress, stable_for: Duration, now: Timestamp) -> Duration {
     match progress {
-        Progress::Paused => Duration::from_secs(600),
+        Progress::Paused(_) => Duration::from_secs(600),
         Progress::Blocked(Blocked::Stalled(problems)) => requeue_stalled(problems),
         Progress::Blocked(Blocked::Awaiting(..)) => {
             pause(Duration::from_secs(3), stable_for).min(ATTENTIVE)

@@ -122,7 +122,7 @@ fn conditions(
     conditions.set(PAUSED, false, Reason::NotPaused, "");
     conditions.set(STALLED, false, Reason::NotStalled, "");
     match progress {
-        Progress::Paused => conditions.set_paused(),
+        Progress::Paused(hold) => conditions.set_held(hold),
         Progress::Blocked(Blocked::Stalled(problems)) => conditions.set_stalled(problems),
         Progress::Blocked(Blocked::Awaiting(reason, text)) => {
             conditions.set_awaiting(*reason, text);
@@ -143,7 +143,7 @@ fn conditions(
 /// The rollout in a `status` that still has the stored conditions. `None`: there is none, or it is paused.
 fn rollout<'a>(status: &'a NodePoolStatus, progress: &Progress) -> Option<Rollout<'a>> {
     let standing = match progress {
-        Progress::Paused => return None,
+        Progress::Paused(_) => return None,
         Progress::Blocked(_) => Standing::as_stored(&status.conditions),
         Progress::Live(live) => live.standing,
     };

@@ -9,6 +9,8 @@ pub mod adopted;
 #[doc(hidden)]
 pub mod etcd_cluster;
 #[doc(hidden)]
+pub mod hold;
+#[doc(hidden)]
 pub mod kept;
 #[doc(hidden)]
 pub mod ledger;

@@ -149,6 +149,8 @@ fn under_way(reason: Reason) -> Phase {
         | Reason::NotStalled
         | Reason::NotPaused
         | Reason::Paused
+        | Reason::Moved
+        | Reason::Moving
         | Reason::InvalidSpec
         | Reason::NotYetSupported
         | Reason::MissingInput
@@ -244,6 +246,12 @@ fn general<K: Resource<DynamicType = ()>>(
                  namespace {namespace}, and read its log"
             );
             phase.says(is, "the operator reconciles it", &act)
+        }
+        Phase::Paused
+            if let Some(held) = find(conditions, PAUSED)
+                && matches!(Reason::of(held), Some(Reason::Moved | Reason::Moving)) =>
+        {
+            phase.says("not managed by this seed", "nothing", &held.message)
         }
         Phase::Paused => {
             let act = format!(
