@@ -133,7 +133,7 @@ async fn taken_back(space: &Space<'_>, first: &Keyspace) -> Result<()> {
     let again = space.control_plane(control_plane("one", 1)).await?;
     is_back(again.uid()).await?;
 
-    // By hand, as docs/disaster-recovery.md says.
+    // By hand, without `seedbed move`.
     let planes = space.api::<ControlPlane>();
     planes.delete("one", &DeleteParams::orphan()).await?;
     gone(&planes, "one").await?;

@@ -194,7 +194,7 @@ pub fn control_plane_is_deleted(trial: &mut Trial<'_>) -> Result<String> {
     ))
 }
 
-/// Makes a ControlPlane the owner of what an earlier one of the same name has left behind, as docs/disaster-recovery.md says.
+/// Makes a ControlPlane the owner of what an earlier one of the same name has left behind, as docs/deleting.md says.
 fn take_over(cluster: &Cluster<'_>) -> Result<()> {
     let (stage, name) = (cluster.stage, &cluster.name);
     let object = stage.get("controlplane", name)?;

@@ -1,4 +1,4 @@
-//! Restores a lost ControlPlane with the commands of docs/disaster-recovery.md, exactly as documented.
+//! Restores a lost ControlPlane by hand, as earlier releases have documented it, and an orphaned one as docs/deleting.md says.
 
 use std::path::Path;
 
@@ -15,6 +15,12 @@ use crate::operator::Operator;
 use crate::operator_objects::{control_plane, publish};
 use crate::seed_stage::{SeedStage, Space, gone};
 
+const LIST: &str = "kubectl -n clusters get secret,configmap -l seedbed.dev/control-plane=prod \
+    -o custom-columns='KIND:.kind,NAME:.metadata.name,SEEDBED:.metadata.ownerReferences[*].blockOwnerDeletion'";
+const SAVE: &str = "kubectl -n clusters get secret,configmap -l seedbed.dev/control-plane=prod -o yaml > prod-backup.yaml";
+const CREATE: &str = "sed -e '/^    resourceVersion:/d' -e '/^    ownerReferences:/,/^      uid:/d' prod-backup.yaml \
+    | kubectl -n clusters create -f -";
+
 #[test]
 fn a_control_plane_that_is_restored_into_another_seed_keeps_its_cluster() {
     SeedStage::run("operator", async |stage| {
@@ -27,14 +33,14 @@ fn a_control_plane_that_is_restored_into_another_seed_keeps_its_cluster() {
         let label = ("seedbed.dev/control-plane", "prod");
         planted.metadata.labels = Some([label].map(|(k, v)| (k.to_owned(), v.to_owned())).into());
         space.create(&planted).await?;
-        let listed = as_documented(&space, backup.path(), "custom-columns")?;
+        let listed = run(&space, backup.path(), LIST)?;
         let foreign = listed.lines().skip(1);
         let foreign = foreign.filter(|line| !line.trim_end().ends_with("true"));
         let foreign: Vec<&str> = foreign.collect();
         let is_found = matches!(foreign[..], [one] if one.contains("prod-planted"));
         ensure!(is_found, "{listed}");
         space.delete::<Secret>("prod-planted").await?;
-        as_documented(&space, backup.path(), "> prod-backup.yaml")?;
+        run(&space, backup.path(), SAVE)?;
         space.delete::<ControlPlane>("prod").await?;
         gone(&space.api::<EtcdCluster>(), "prod").await?;
         gone(&space.api::<ConfigMap>(), "prod-etcd-ledger").await?;
@@ -50,7 +56,7 @@ fn a_control_plane_that_is_restored_into_another_seed_keeps_its_cluster() {
         object["spec"]["paused"] = json!(true);
         space.control_plane(object).await?;
         space.condition("prod", "Paused", "True", "Paused").await?;
-        as_documented(&space, backup.path(), "kubectl -n clusters create")?;
+        run(&space, backup.path(), CREATE)?;
         as_documented(&space, backup.path(), "kubectl -n clusters patch")?;
         let resume = json!({"spec": {"paused": null}});
         space.patch::<ControlPlane>("prod", &resume).await?;
@@ -114,12 +120,15 @@ fn what_an_orphaning_deletion_leaves_waits_for_its_next_owner() {
 /// Runs the block of commands in the documentation that contains `part`, in this folder and in the namespace of the
 /// test. Returns what it printed.
 fn as_documented(space: &Space<'_>, folder: &Path, part: &str) -> Result<String> {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/disaster-recovery.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/deleting.md");
     let page = std::fs::read_to_string(page)?;
     let blocks = page.split("```sh\n").skip(1);
     let mut blocks = blocks.filter_map(|rest| rest.split("```").next());
     let block = blocks.find(|block| block.contains(part));
-    let script = block.context("no such commands")?;
+    run(space, folder, block.context("no such commands")?)
+}
+
+fn run(space: &Space<'_>, folder: &Path, script: &str) -> Result<String> {
     let script = script.replace("-n clusters", &format!("-n {}", space.name));
     let seed = &space.stage.seed;
     let kubectl = build::program(Component::Kubernetes, "kubectl")?;
