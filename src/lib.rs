@@ -31,6 +31,8 @@
 )]
 
 #[doc(hidden)]
+pub mod backup;
+#[doc(hidden)]
 pub mod capsule;
 pub mod cli;
 pub mod controllers;

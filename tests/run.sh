@@ -93,7 +93,7 @@ end_asides() {
 # lock and then only has to link it.
 compile_go() {
     local component folder package
-    for component in kubernetes etcd helm etcd-3.6 coredns containerd; do
+    for component in kubernetes etcd helm etcd-3.6 versitygw coredns containerd; do
         folder=$cache/bin/$component
         package=tool
         [ ! -e "tests/testbed/go/$component/main.go" ] || package=.

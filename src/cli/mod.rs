@@ -13,6 +13,7 @@ use crate::kube_ext::call::{self, with_causes};
 use crate::runtime::settings::Settings;
 
 mod agent;
+mod backup;
 mod certs;
 mod crds;
 mod deliver;
@@ -59,6 +60,7 @@ enum Command {
     Certs(certs::Certs),
     Renew(renew::Renew),
     Reboot(reboot::Reboot),
+    Backup(backup::Backup),
     Import(import::Import),
     Render(render::Render),
     JoinCommand(join_command::JoinCommand),
@@ -130,6 +132,7 @@ fn carry_out(command: Command) -> Result<ExitCode, Box<dyn Error>> {
         Command::JoinCommand(args) => block_on(join_command::join_command(args, out, notes))?,
         Command::Certs(args) => block_on(certs::certs(args, out))?,
         Command::Reboot(args) => block_on(reboot::reboot(args, out))?,
+        Command::Backup(args) => block_on(Box::pin(backup::backup(args, out)))?,
         Command::Renew(args) => block_on(renew::renew(args, out))?,
         Command::Init(args) => block_on(init::init(args, out))?,
         Command::Up(args) => block_on(up::up(args, out))?,

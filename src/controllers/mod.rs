@@ -12,9 +12,11 @@
 //! - What saves requests and rendering: `secret_index`, `unchanged`, `workload_cache`. The `memory` of each kind
 //!   has what is remembered of an object.
 //! - Machines: `machines` (the driver that probes and changes them), `dialer` (every connection to them).
+//! - Beside the reconciles of an EtcdCluster: `backups`, which also defragments its members.
 //! - Workload clusters: `kubelet_signer` (signs for kubelets), `known_pools`, `own_certificates`.
 //! - What all reconciles share: `context`.
 
+pub(crate) mod backups;
 pub mod context;
 pub mod control_plane;
 mod dialer;

@@ -81,6 +81,7 @@ use super::{
     validation = rules::one_way("certificates.directory", "'/etc/kubernetes/pki'"),
     validation = rules::hardened_from_the_start(),
     validation = rules::one_way_etcd_prefix(),
+    validation = rules::backup_of_stacked_etcd(),
     validation = rules::agent_for_in_place()
 )]
 #[serde(rename_all = "camelCase")]
@@ -175,6 +176,9 @@ pub struct ControlPlaneSpec {
     /// How changes reach machines that run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<Rollout>,
+    /// Backups of stacked etcd, with the keys that make them usable. Default none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<super::Backup>,
     /// Pause reconciliation of this object. Everything that exists stays. Default false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused: Option<bool>,

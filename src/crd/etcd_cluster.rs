@@ -150,6 +150,9 @@ pub struct EtcdClusterSpec {
     /// How changes reach machines that run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<Rollout>,
+    /// Backups, with the keys that make them usable. Default none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<super::Backup>,
     /// Pause reconciliation of this object. Everything that exists stays. Default false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused: Option<bool>,

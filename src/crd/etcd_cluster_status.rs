@@ -63,6 +63,9 @@ pub struct EtcdClusterStatus {
     #[schemars(length(max = 1))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["secretName".into()]))]
     pub adopted: Vec<AdoptedSecret>,
+    /// What the store of `spec.backup` holds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<super::BackupStatus>,
     /// The copy of keys and ledger that outlives this object, if it has machines of its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kept: Option<super::KeptStatus>,

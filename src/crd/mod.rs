@@ -7,6 +7,7 @@
 
 mod addon;
 mod agent;
+mod backup;
 pub mod common;
 pub mod control_plane;
 pub mod control_plane_status;
@@ -26,6 +27,7 @@ mod worker_rollout;
 
 pub use addon::{Addon, AddonPolicy, AddonStatus};
 pub use agent::Agent;
+pub use backup::{Backup, BackupRetention, BackupS3, BackupStatus, BackupVolume};
 pub use common::*;
 pub use control_plane::*;
 pub use control_plane_status::*;

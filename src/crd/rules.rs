@@ -8,12 +8,14 @@
 use kube::core::Rule;
 
 mod agent;
+mod backup;
 mod change;
 mod network;
 mod rollout;
 mod volumes;
 
 pub use agent::*;
+pub use backup::*;
 pub use change::*;
 pub use network::*;
 pub use rollout::*;

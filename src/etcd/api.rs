@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use bytes::Bytes;
 use futures::future::BoxFuture;
+use futures::stream::{self, BoxStream};
 
 use super::error::EtcdError;
 use super::snapshot::Verified;
@@ -14,6 +16,19 @@ use crate::membership::Answer;
 pub struct MemberEndpoint {
     /// Client URL, `https://address:2379`.
     pub client_url: String,
+}
+
+/// How much room a member's database takes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Space {
+    /// Size of its file, which counts against the quota.
+    pub file_bytes: u64,
+    /// What a defragmentation would leave.
+    pub used_bytes: u64,
+    /// Its `--quota-backend-bytes`.
+    pub quota_bytes: u64,
+    /// The revision that it has applied, with or without a quorum.
+    pub revision: i64,
 }
 
 /// Result of a call.
@@ -61,4 +76,40 @@ pub trait EtcdApi: Send + Sync {
 
     /// Streams a snapshot of this member's database and verifies it, without storing it.
     fn verified_snapshot<'a>(&'a self, member: &'a MemberEndpoint) -> Asked<'a, Verified>;
+
+    /// Streams a snapshot of this member's database, unverified. The stream has no deadline as a whole.
+    fn snapshot<'a>(
+        &'a self,
+        member: &'a MemberEndpoint,
+    ) -> BoxStream<'a, Result<Bytes, EtcdError>> {
+        Box::pin(stream::once(unsupported(member)))
+    }
+
+    /// Reads how much room this member's database takes.
+    fn space<'a>(&'a self, member: &'a MemberEndpoint) -> Asked<'a, Space> {
+        unsupported(member)
+    }
+
+    /// Has all members forget the history before `revision`, and waits until this one has.
+    fn compact<'a>(&'a self, member: &'a MemberEndpoint, _revision: i64) -> Asked<'a, ()> {
+        unsupported(member)
+    }
+
+    /// Has this member rewrite its database without the free pages. It serves nothing meanwhile.
+    fn defragment<'a>(&'a self, member: &'a MemberEndpoint) -> Asked<'a, ()> {
+        unsupported(member)
+    }
+
+    /// Disarms the alarms about a full database, and no others.
+    fn disarm_no_space<'a>(&'a self, through: &'a MemberEndpoint) -> Asked<'a, ()> {
+        unsupported(through)
+    }
+}
+
+/// The answer of an implementation that lacks a call.
+fn unsupported<'a, T: Send + 'a>(member: &MemberEndpoint) -> Asked<'a, T> {
+    Box::pin(std::future::ready(Err(EtcdError::Incomplete {
+        endpoint: member.client_url.clone(),
+        what: "support for this call",
+    })))
 }

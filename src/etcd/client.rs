@@ -5,19 +5,21 @@ use std::io::ErrorKind;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use bytes::Bytes;
 use etcd_client::{
     Certificate, Client, ConnectOptions, GetOptions, Identity, MemberAddOptions, ResponseHeader,
     TlsOptions,
 };
+use futures::stream::BoxStream;
 use tokio::net::TcpStream;
 
 use super::alarm;
-use super::api::{Asked, EtcdApi, MemberEndpoint};
+use super::api::{Asked, EtcdApi, MemberEndpoint, Space};
 use super::channel::BoundedChannel;
 use super::credentials::{CONNECT_TIMEOUT, EtcdCredentials};
 use super::error::EtcdError;
 use super::snapshot::{Verified, Verifier};
-use super::{access, metrics};
+use super::{access, maintenance, metrics};
 use crate::bounds::Bound;
 use crate::domain::{Access, AccessCall, AccessQuestion, ClusterId, MemberId, untrusted};
 use crate::membership::{Answer, ListedMember};
@@ -35,14 +37,14 @@ const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// Deadline for reading all users and roles: one call each, a few hundred at most.
 const ACCESS_TIMEOUT: Duration = Duration::from_secs(15);
 /// Longest wait for the next part of a snapshot.
-const SNAPSHOT_IDLE: Duration = Duration::from_secs(30);
+pub(super) const SNAPSHOT_IDLE: Duration = Duration::from_secs(30);
 /// Deadline of a whole snapshot. It has to fit into a reconcile, which takes a minute at most.
 const SNAPSHOT_TIMEOUT: Duration = Bound::SnapshotMilliseconds.time();
 
 /// The clients of one cluster's members.
 pub struct EtcdClients {
     credentials: EtcdCredentials,
-    may_change: Fence,
+    pub(super) may_change: Fence,
     clients: Mutex<HashMap<MemberEndpoint, Client>>,
     /// Members that did not respond to the last connection attempt.
     silent: Mutex<HashSet<MemberEndpoint>>,
@@ -64,11 +66,22 @@ impl EtcdClients {
         &self.credentials.certificate_pem
     }
 
-    async fn client(&self, member: &MemberEndpoint) -> Result<Client, EtcdError> {
+    pub(super) async fn client(&self, member: &MemberEndpoint) -> Result<Client, EtcdError> {
         let existing = self.lock().get(member).cloned();
         if let Some(client) = existing {
             return Ok(client);
         }
+        let client = self.connect(member, CALL_TIMEOUT).await?;
+        self.lock().insert(member.clone(), client.clone());
+        Ok(client)
+    }
+
+    /// A new connection, on which the answer to each call has to begin within `deadline`.
+    pub(super) async fn connect(
+        &self,
+        member: &MemberEndpoint,
+        deadline: Duration,
+    ) -> Result<Client, EtcdError> {
         self.check_reachable(member).await?;
         let tls = TlsOptions::new()
             .ca_certificate(Certificate::from_pem(&self.credentials.ca_pem))
@@ -79,16 +92,10 @@ impl EtcdClients {
         let options = ConnectOptions::new()
             .with_tls(tls)
             .with_connect_timeout(CONNECT_TIMEOUT)
-            .with_timeout(CALL_TIMEOUT);
-        let client = Client::connect_with_balanced_channel(
-            [&member.client_url],
-            Some(options),
-            BoundedChannel,
-        )
-        .await
-        .map_err(|error| EtcdError::call(&member.client_url, &error))?;
-        self.lock().insert(member.clone(), client.clone());
-        Ok(client)
+            .with_timeout(deadline);
+        Client::connect_with_balanced_channel([&member.client_url], Some(options), BoundedChannel)
+            .await
+            .map_err(|error| EtcdError::call(&member.client_url, &error))
     }
 
     /// Checks that something listens there. A member that was silent last time gets less time to respond.
@@ -259,7 +266,7 @@ async fn answers(member: &MemberEndpoint, limit: Duration) -> Result<(), EtcdErr
     }
 }
 
-fn timeout(member: &MemberEndpoint, after: Duration) -> EtcdError {
+pub(super) fn timeout(member: &MemberEndpoint, after: Duration) -> EtcdError {
     EtcdError::Timeout {
         endpoint: member.client_url.clone(),
         seconds: after.as_secs(),
@@ -383,6 +390,33 @@ impl EtcdApi for EtcdClients {
 
     fn verified_snapshot<'a>(&'a self, member: &'a MemberEndpoint) -> Asked<'a, Verified> {
         Box::pin(self.within(member, SNAPSHOT_TIMEOUT, self.stream(member)))
+    }
+
+    fn snapshot<'a>(
+        &'a self,
+        member: &'a MemberEndpoint,
+    ) -> BoxStream<'a, Result<Bytes, EtcdError>> {
+        Box::pin(self.blobs(member))
+    }
+
+    fn space<'a>(&'a self, member: &'a MemberEndpoint) -> Asked<'a, Space> {
+        Box::pin(self.within(member, CALL_TIMEOUT, self.ask_space(member)))
+    }
+
+    fn compact<'a>(&'a self, member: &'a MemberEndpoint, revision: i64) -> Asked<'a, ()> {
+        Box::pin(self.rewrite(member, async move |client| {
+            maintenance::compact(client, revision).await
+        }))
+    }
+
+    fn defragment<'a>(&'a self, member: &'a MemberEndpoint) -> Asked<'a, ()> {
+        Box::pin(self.rewrite(member, async |client| client.defragment().await.map(drop)))
+    }
+
+    fn disarm_no_space<'a>(&'a self, through: &'a MemberEndpoint) -> Asked<'a, ()> {
+        Box::pin(self.change(through, async |client| {
+            maintenance::disarm_no_space(client).await
+        }))
     }
 }
 

@@ -10,10 +10,11 @@ mod channel;
 pub(crate) mod client;
 mod credentials;
 mod error;
+mod maintenance;
 mod metrics;
 mod snapshot;
 
-pub use api::{Asked, EtcdApi, MemberEndpoint};
+pub use api::{Asked, EtcdApi, MemberEndpoint, Space};
 #[cfg(test)]
 pub(crate) use channel::tests::is_read as answer_is_read;
 pub use client::EtcdClients;

@@ -1,5 +1,5 @@
-//! The operator's Prometheus metrics. No label contains an object's name: the number of time series
-//! must not grow with the number of objects, and not everybody who reads metrics may know the names.
+//! The operator's Prometheus metrics. Only that of backups has the names of objects in its labels: the number of time series
+//! should not grow with the number of objects, and not everybody who reads metrics may know the names.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::AtomicU64;
@@ -14,6 +14,8 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
 
 type Labels<const N: usize> = [(&'static str, &'static str); N];
+/// Namespace and name.
+type ObjectLabels = [(&'static str, String); 2];
 /// When the first certificate of an object expires, per set of labels.
 type Expiries<const N: usize> = Vec<(Labels<N>, jiff::Timestamp)>;
 /// Kind of an object, and type, status and reason of its conditions.
@@ -34,6 +36,9 @@ struct Inner {
     conditions: Family<Labels<4>, Gauge>,
     /// By the UID of their object.
     known_conditions: Mutex<HashMap<String, Conditions>>,
+    last_backup: Family<ObjectLabels, Gauge>,
+    /// By the UID of their EtcdCluster.
+    known_backups: Mutex<HashMap<String, (ObjectLabels, jiff::Timestamp)>>,
     watch_errors: Family<Labels<1>, Counter>,
     keys_generated: Family<Labels<1>, Counter>,
     api_requests: Family<Labels<1>, Counter>,
@@ -88,6 +93,8 @@ impl Default for Metrics {
             served_cert_not_after: FirstExpiry::default(),
             conditions: Family::default(),
             known_conditions: Mutex::default(),
+            last_backup: Family::default(),
+            known_backups: Mutex::default(),
             watch_errors: Family::default(),
             keys_generated: Family::default(),
             api_requests: Family::default(),
@@ -157,6 +164,16 @@ impl Inner {
             "1 while this replica holds the Lease, else 0",
             self.leader.clone(),
         );
+        registry.register(
+            "last_backup_seconds",
+            "Unix time of the newest complete backup in the store, or 0, by EtcdCluster with spec.backup",
+            self.last_backup.clone(),
+        );
+    }
+
+    fn known_backups(&self) -> MutexGuard<'_, HashMap<String, (ObjectLabels, jiff::Timestamp)>> {
+        let known = self.known_backups.lock();
+        known.unwrap_or_else(PoisonError::into_inner)
     }
 
     fn known_conditions(&self) -> MutexGuard<'_, HashMap<String, Conditions>> {
@@ -238,9 +255,27 @@ impl Metrics {
         known.insert(uid.to_owned(), (kind, conditions));
     }
 
+    /// Records the time of the newest backup of the EtcdCluster with this UID. `None`: it has no `spec.backup`.
+    pub fn backed_up(
+        &self,
+        uid: &str,
+        [namespace, name]: [String; 2],
+        last: Option<jiff::Timestamp>,
+    ) {
+        let labels = [("namespace", namespace), ("name", name)];
+        match last {
+            Some(last) => self
+                .0
+                .known_backups()
+                .insert(uid.to_owned(), (labels, last)),
+            None => self.0.known_backups().remove(uid),
+        };
+    }
+
     /// Forgets an object that is gone.
     pub fn forget(&self, uid: &str) {
         self.0.known_conditions().remove(uid);
+        self.0.known_backups().remove(uid);
         self.0.cert_not_after.objects().remove(uid);
         self.0.served_cert_not_after.objects().remove(uid);
     }
@@ -283,6 +318,13 @@ impl Metrics {
         self.0.cert_not_after.set();
         self.0.served_cert_not_after.set();
         self.0.count_conditions();
+        self.0.last_backup.clear();
+        for (labels, last) in self.0.known_backups().values() {
+            self.0
+                .last_backup
+                .get_or_create(labels)
+                .set(last.as_second());
+        }
         let mut text = String::new();
         // Writing to a String cannot fail. If it did, the metrics up to there would still be served.
         if encode(&mut text, &registry).is_err() {

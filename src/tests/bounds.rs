@@ -303,6 +303,17 @@ fn is_accepted(bound: Bound, size: usize) -> Option<bool> {
 
         Bound::Keyspaces => crate::controllers::etcd_cluster::recorded_of(size) == size,
 
+        // Stores of backups.
+        Bound::StoreMilliseconds | Bound::BackupMilliseconds => {
+            let endless = std::future::pending::<Result<(), _>>();
+            is_waited_for(size, crate::backup::within(bound, "", endless))
+        }
+        Bound::StoreAnswerBytes => run(crate::backup::tests::answer_is_read(size)),
+        Bound::StoredFiles => run(crate::backup::tests::files_are_listed(size)),
+        Bound::BackupBytes | Bound::BackupManifestBytes => {
+            crate::backup::tests::manifest_is_read(bound, size)
+        }
+
         // The health port, files and the command line.
         Bound::HttpConnectionMilliseconds => {
             is_waited_for(size, crate::runtime::health::tests::is_cut_off(""))

@@ -32,6 +32,10 @@ seedbed_conditions{kind="ControlPlane", type="Available", reason="NoApiServer"} 
 seedbed_conditions{type="UpToDate", status="False"} > 0
 seedbed_conditions{type="UpToDate", reason="MachinesStarting"} > 0
 
+# Backups fail, for 15 minutes. Or the newest of a cluster with the default schedule is more than two hours old.
+seedbed_conditions{kind="EtcdCluster", type="BackedUp", status!="True"} > 0
+time() - seedbed_last_backup_seconds > 2 * 3600
+
 # A certificate expires within two weeks.
 seedbed_cert_not_after_seconds - time() < 14 * 86400
 seedbed_served_cert_not_after_seconds{server!~"kubelet|kube-controller-manager|kube-scheduler"} - time() < 14 * 86400
@@ -94,6 +98,11 @@ fn docs_list_every_metric() {
     metrics.certificates_expire("ControlPlane", "1", Timestamp::MAX);
     metrics.served_certificates_expire("ControlPlane", "1", [("kubelet", Timestamp::MAX)]);
     metrics.conditions("EtcdCluster", "1", [["Ready", "False", "QuorumLost"]]);
+    metrics.backed_up(
+        "1",
+        ["clusters".into(), "prod".into()],
+        Some(Timestamp::MAX),
+    );
     metrics.watch_failed("Secret");
     metrics.keys_generated("ECDSA-P256", 7);
     metrics.api_request("get");

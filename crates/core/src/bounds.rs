@@ -231,6 +231,15 @@ bounds! {
     Keyspaces = 64 Items, "ControlPlanes that use one EtcdCluster, including deleted ones with keys left",
         "not recorded; the ControlPlane waits, and both objects say why";
 
+    // Stores of backups.
+    StoreMilliseconds = 60_000 Milliseconds,
+        "a list of backups, the upload of one part of 5 MiB, or any silence of their store", "the backup fails, and is tried again";
+    StoreAnswerBytes = 4_194_304 Bytes, "an answer of an S3 server, except a snapshot or a capsule", "not read completely; the call fails";
+    StoredFiles = 10_000 Items, "files in the directory with the backups of one cluster", "no backup is taken or read";
+    BackupMilliseconds = 3_600_000 Milliseconds, "taking or reading one backup", "ended; nothing is left of a new one";
+    BackupBytes = 34_359_738_368 Bytes, "the database in a backup", "neither written nor read";
+    BackupManifestBytes = 65_536 Bytes, "the manifest of a backup", "the backup does not count";
+
     // The health port, the port of an agent, files and the command line.
     HttpConnections = 64 Items, "connections to the health port, or to an agent",
         "the oldest one from the address that has most is closed";

@@ -67,6 +67,9 @@ types! {
     PAUSED = "Paused"
     /// Every entry of `spec.addons` is applied to the workload cluster. Only with addons.
     ADDONS_APPLIED = "AddonsApplied"
+    /// The store holds a backup that is as recent as the schedule wants, and the last attempt has not failed. Only with
+    /// `spec.backup`. `Ready` does not depend on it.
+    BACKED_UP = "BackedUp"
 }
 
 /// Longest message that metav1 allows, in bytes.
@@ -144,7 +147,8 @@ reasons! {
     NoApiServer
     /// The healthy voters are no majority. The operator changes nothing.
     QuorumLost
-    /// etcd's database has reached its quota, so etcd takes no writes until you free space.
+    /// etcd's database has reached its quota, so etcd takes no writes until there is space. The operator compacts and defragments it.
+    /// If that frees too little, the message names the quota to raise.
     DatabaseFull
     /// etcd has found the data of a member corrupt, and takes no writes until that member is replaced and a person has disarmed
     /// the alarm.
@@ -207,6 +211,12 @@ reasons! {
     /// An addon cannot be read, or the workload cluster refuses one of its objects. The operator keeps trying, and goes on
     /// with everything else.
     AddonFailed
+    /// The store holds no backup of this cluster yet.
+    NoBackup
+    /// The store cannot be read, or the last backup has failed. The message says why. The operator keeps trying.
+    BackupFailed
+    /// The newest backup in the store is older than the schedule allows, by more than 30 minutes.
+    BackupOverdue
 }
 
 impl Reason {

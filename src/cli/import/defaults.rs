@@ -143,6 +143,7 @@ pub(super) fn empty() -> ControlPlaneSpec {
         feature_gates: None,
         machine_config: None,
         rollout: None,
+        backup: None,
         paused: None,
     }
 }

@@ -4,6 +4,8 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 
+use crate::conditions::Conditions;
+use crate::controllers::backups::{in_words, set_condition};
 use crate::crd::{MachineConfigFormat, MachineStatus, MemberStatus};
 use crate::domain::NodeName;
 use crate::pki::secret_names;
@@ -83,8 +85,52 @@ fn control_plane(view: &View, report: &Report<'_>) -> Item {
         certificates(view),
         secrets(view, report),
     ]);
+    below.extend(backups(view));
     below.extend(virtual_ip(view).into_iter().chain(kept(view)));
     Item { text, below }
+}
+
+/// `None` if Seedbed does not manage its etcd, or cannot read the EtcdCluster that it shares.
+fn backups(view: &View) -> Option<Item> {
+    let object = &view.control_plane;
+    let (spec, row) = if object.spec.has_stacked_etcd() {
+        let status = object.status.as_ref();
+        (
+            &object.spec.backup,
+            status.and_then(|status| status.backup.as_ref()),
+        )
+    } else {
+        let etcd = view.etcd.as_ref().ok()?.as_ref()?;
+        (
+            &etcd.spec.backup,
+            etcd.status
+                .as_ref()
+                .and_then(|status| status.backup.as_ref()),
+        )
+    };
+    let mut conditions = Conditions::default();
+    // By this computer's clock, so that backups are overdue even if no operator runs.
+    set_condition(&mut conditions, spec.as_ref(), row, view.now);
+    let Some(said) = conditions.merged(&[], None, view.now).pop() else {
+        return Some(Item::leaf("Backups: none, as spec.backup is not set"));
+    };
+    let newest = row.and_then(|row| {
+        let age = span(view.now, row.last_time.as_ref()?.parse().ok()?);
+        let size = in_words(row.bytes?.unsigned_abs());
+        Some(format!(
+            "{}, the newest is {} ({age} old, {size})",
+            row.count?,
+            row.last.as_ref()?
+        ))
+    });
+    let below = match said.status.as_str() {
+        "False" => Some(condition(&said)),
+        _ => (!said.message.is_empty()).then(|| Item::leaf(said.message)),
+    };
+    Some(Item {
+        text: format!("Backups: {}", newest.as_deref().unwrap_or("none yet")),
+        below: below.into_iter().collect(),
+    })
 }
 
 fn virtual_ip(view: &View) -> Option<Item> {

@@ -9,6 +9,7 @@ use kube::{Api, ResourceExt};
 use super::etcd::resumed;
 use super::memory;
 use super::observe::{Observed, etcd_cluster};
+use crate::controllers::backups::upgrade_of_control_plane;
 use crate::controllers::context::Context;
 use crate::controllers::error::Error;
 use crate::controllers::etcd_cluster::ledger_text;
@@ -45,6 +46,32 @@ pub async fn resume_etcd(
             .replace(&resumed.name_any(), &PostParams::default(), &resumed)
             .await;
         *cluster = Some(stored.map_err(Error::api("resuming the EtcdCluster"))?);
+    }
+    Ok(())
+}
+
+/// Tells the ControlPlane's own EtcdCluster which minor release comes next, so that it takes a backup first.
+pub async fn announce_upgrade(
+    object: &ControlPlane,
+    cluster: &mut Option<EtcdCluster>,
+    context: &Context,
+) -> Result<(), Error> {
+    let (key, release) = (
+        crate::objects::names::ANNOTATION_UPGRADING_TO,
+        upgrade_of_control_plane(object),
+    );
+    let own = cluster
+        .as_mut()
+        .filter(|etcd| owner::is_controlled_by(&etcd.metadata, object));
+    if let Some(etcd) = own.filter(|etcd| etcd.annotations().get(key) != release.as_ref()) {
+        etcd.annotations_mut().remove(key);
+        etcd.annotations_mut()
+            .extend(release.map(|release| (key.to_owned(), release)));
+        let api: Api<EtcdCluster> = context.api(object);
+        let stored = api
+            .replace(&etcd.name_any(), &PostParams::default(), etcd)
+            .await;
+        *etcd = stored.map_err(Error::api("announcing an upgrade to the EtcdCluster"))?;
     }
     Ok(())
 }

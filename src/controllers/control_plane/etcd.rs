@@ -61,6 +61,7 @@ pub fn desired(
             // The ControlPlane manages the agents and rollouts of its machines.
             agent: None,
             rollout: None,
+            backup: spec.backup.clone(),
             paused: spec.paused,
         },
     );

@@ -89,6 +89,7 @@ pub async fn reconcile(
     };
     let object = act::keep(&mut observed, context).await;
     act::resume_etcd(&object, &mut observed.etcd, context).await?;
+    act::announce_upgrade(&object, &mut observed.etcd, context).await?;
     let halt = match Box::pin(prepare(&mut observed, unchanged, context)).await? {
         Ok(prepared) => return look_after(&observed, prepared, None, permit, context).await,
         Err(halt) => halt,

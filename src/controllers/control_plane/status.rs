@@ -16,12 +16,13 @@ use crate::conditions::{
     MACHINE_CONFIGS_PUBLISHED, MEMBERSHIP_SETTLED, PAUSED, READY, RECONCILING, Reason, STALLED,
     State, UP_TO_DATE, first_to_expire, is_true, without_probes,
 };
+use crate::controllers::backups::set_condition;
 use crate::controllers::machine_secrets::plan::Blocked;
 use crate::controllers::machines::rollout_status::{self, Rollout, Standing};
 use crate::controllers::machines::status::{agents_connected, in_use, of_kubelets, with_answers};
 use crate::controllers::published_spec::Refused;
 use crate::controllers::write_status::{Fence, count};
-use crate::crd::{ControlPlane, ControlPlaneStatus, EtcdCluster, MachineStatus};
+use crate::crd::{BackupStatus, ControlPlane, ControlPlaneStatus, EtcdCluster, MachineStatus};
 use crate::domain::Machine;
 use crate::kube_ext::events::EventSpec;
 use crate::kube_ext::owner::is_controlled_by;
@@ -69,11 +70,19 @@ pub fn status(facts: &Facts<'_>) -> (ControlPlaneStatus, Vec<EventSpec>) {
     let stored = facts.object.status.clone().unwrap_or_default();
     let generation = facts.object.metadata.generation;
     let generation = facts.refused.map_or(generation, |wrong| wrong.generation);
-    let conditions = conditions(facts, &stored);
+    let mut conditions = conditions(facts, &stored);
+    let backup = backup(facts, &stored);
+    set_condition(
+        &mut conditions,
+        facts.object.spec.backup.as_ref(),
+        backup.as_ref(),
+        facts.now,
+    );
     let mut events = conditions.events(&stored.conditions);
     let mut status = ControlPlaneStatus {
         observed_generation: generation,
         conditions: conditions.merged(&stored.conditions, generation, facts.now),
+        backup,
         ..stored
     };
     status.selector = Some(names::machine_config_selector(&facts.object.name_any()));
@@ -103,6 +112,16 @@ pub fn status(facts: &Facts<'_>) -> (ControlPlaneStatus, Vec<EventSpec>) {
     let ready = status.ready_replicas.unwrap_or(0);
     status.ready_machines = Some(format!("{ready}/{}", facts.object.spec.replicas));
     (status, events)
+}
+
+/// What its EtcdCluster says of the backups, or else what it has said last.
+fn backup(facts: &Facts<'_>, stored: &ControlPlaneStatus) -> Option<BackupStatus> {
+    facts.object.spec.backup.as_ref()?;
+    let etcd = facts.progress.etcd();
+    match etcd.filter(|etcd| is_controlled_by(&etcd.metadata, facts.object)) {
+        Some(etcd) => etcd.status.as_ref()?.backup.clone(),
+        None => stored.backup.clone(),
+    }
 }
 
 /// What a status write has to match. With a rollout plan that is the resource version: an older copy would forget that a

@@ -8,6 +8,7 @@ use kube::ResourceExt;
 use super::observed::BackupRecord;
 use super::plan::rollout::Published;
 use super::probe_history::ProbeHistory;
+use crate::controllers::backups::Chores;
 use crate::controllers::context::ObjectContext;
 use crate::controllers::error::Stop;
 use crate::controllers::kept;
@@ -42,6 +43,8 @@ pub struct Memory {
     pub access: Expiring<String>,
     /// The copies of its keys.
     pub kept: kept::Memory,
+    /// Backups and upkeep.
+    pub(crate) chores: Chores,
     pub status: StatusChange,
     clients: Expiring<Clients>,
 }

@@ -67,6 +67,7 @@ pub async fn reconcile(
     context: &Context<'_>,
 ) -> Result<Duration, Error> {
     let stored = cluster.status.as_ref();
+    context.memory.chores.note(&cluster, context);
     if let Some(hold) = Hold::of(&*cluster, cluster.spec.paused) {
         context.memory.kept.forget();
         context.forget_backup();
@@ -132,9 +133,25 @@ pub async fn reconcile(
     if awaited && ledger::founded(Some(&stored)).is_some() {
         return Ok(AT_ONCE);
     }
-    let now = context.clock.monotonic();
-    let stable_for = context.memory.status.stable_for(changed, now);
-    Ok(plan.pause(stable_for).min(pause(&stored, stable_for)))
+    Ok(conclude(&stored, changed, &observed, &plan, context))
+}
+
+/// Starts a backup or upkeep if one is due. Returns the requeue time.
+fn conclude(
+    stored: &EtcdCluster,
+    changed: bool,
+    observed: &Observed,
+    plan: &Plan,
+    context: &Context<'_>,
+) -> Duration {
+    let memory = context.memory;
+    let chores = memory
+        .chores
+        .start(stored, &observed.views, context.etcd(), context);
+    let stable_for = memory.status.stable_for(changed, context.clock.monotonic());
+    chores
+        .min(plan.pause(stable_for))
+        .min(pause(stored, stable_for))
 }
 
 /// Writes the status and the ledger ConfigMap. Returns the stored object, and whether its status has changed. A founding is
@@ -150,7 +167,11 @@ async fn update_status(
     if founds {
         act::write_backup(observed, plan, context).await?;
     }
-    let said = status::status(observed, plan, machines, context.clock.now());
+    let mut said = status::status(observed, plan, machines, context.clock.now());
+    context
+        .memory
+        .chores
+        .report(&observed.cluster, &mut said.0, context);
     // The ledger must never go back to an older copy.
     let read = &*observed.cluster;
     let stored = read.status.as_ref();

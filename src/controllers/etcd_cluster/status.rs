@@ -15,9 +15,10 @@ use super::observed::Observed;
 use super::plan::Plan;
 use super::plan::membership::{Membership, with_new_decisions};
 use crate::conditions::{
-    AVAILABLE, Conditions, ETCD_HEALTHY, EventReason, FOUNDED, MEMBERSHIP_SETTLED, ODD_MEMBERS,
-    PAUSED, QUORUM_HEALTHY, READY, RECONCILING, Reason, STALLED, without_probes,
+    AVAILABLE, BACKED_UP, Conditions, ETCD_HEALTHY, EventReason, FOUNDED, MEMBERSHIP_SETTLED,
+    ODD_MEMBERS, PAUSED, QUORUM_HEALTHY, READY, RECONCILING, Reason, STALLED, without_probes,
 };
+use crate::controllers::backups::set_condition;
 use crate::controllers::write_status::count;
 use crate::crd::{EtcdCluster, EtcdClusterStatus};
 use crate::kube_ext::events::EventSpec;
@@ -60,10 +61,8 @@ pub fn status(
     let mut events = conditions.events(&stored.conditions);
     let membership = plan.members.membership();
     events.extend(membership.into_iter().flat_map(steps));
-    let keyspaces = stored
-        .ledger
-        .as_ref()
-        .map_or(&[][..], |ledger| &ledger.keyspaces);
+    let ledger = stored.ledger.as_ref();
+    let keyspaces = ledger.map_or(&[][..], |ledger| &ledger.keyspaces);
     events.extend(standalone::keyspace_events(
         keyspaces,
         &plan.ledger.keyspaces,
@@ -104,6 +103,7 @@ pub fn status(
             None => stored.rollout.clone(),
         },
         adopted,
+        backup: stored.backup.clone(),
         kept: stored.kept.clone(),
         ledger: Some(plan.ledger.clone()),
         pending_operation: match membership {
@@ -175,6 +175,12 @@ pub fn with_conditions(
 ) -> (EtcdClusterStatus, Vec<EventSpec>) {
     let stored = cluster.status.clone().unwrap_or_default();
     conditions.keep_unknown(&without_probes(&stored.conditions));
+    set_condition(
+        &mut conditions,
+        cluster.spec.backup.as_ref(),
+        stored.backup.as_ref(),
+        now,
+    );
     let events = conditions.events(&stored.conditions);
     let generation = cluster.metadata.generation;
     let status = EtcdClusterStatus {
@@ -215,6 +221,10 @@ fn conditions(observed: &Observed, plan: &Plan, stored: &EtcdClusterStatus) -> C
     let (why, words) = when(plan.cluster_id.is_some());
     conditions.set(FOUNDED, plan.cluster_id.is_some(), why, words);
     odd_members(&mut conditions, plan);
+    // Like `backup`, it stays until `Chores::report` replaces it.
+    if let Some(said) = stored.conditions.iter().find(|c| c.type_ == BACKED_UP) {
+        conditions.adopt(BACKED_UP, said);
+    }
     conditions
 }
 

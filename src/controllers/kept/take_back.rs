@@ -287,7 +287,7 @@ async fn restore<K: Stored>(
     }
     places.write_secrets(&kept, secrets).await?;
     if let Some(ledger) = &kept.ledger {
-        places.write_ledger(ledger, stacked).await?;
+        Box::pin(places.write_ledger(ledger, stacked)).await?;
     }
     let mut status = K::status_with(kept.summary.versions.clone());
     *K::fields(&mut status).2 = Some(KeptStatus {

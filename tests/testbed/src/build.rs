@@ -29,6 +29,9 @@ pub enum Component {
     Coredns,
     /// helm.
     Helm,
+    /// versitygw, an S3 server.
+    #[value(name = "versitygw")]
+    S3,
     /// Only the kubelet, as in official releases. Built from the same module as `Kubernetes`.
     Kubelet,
 }
@@ -46,10 +49,11 @@ pub const KUBERNETES_NAMES: [&str; 7] = [
 
 impl Component {
     /// All of them, the quickest build first.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::Etcd,
         Self::Etcd36,
         Self::Containerd,
+        Self::S3,
         Self::Helm,
         Self::Coredns,
         Self::Kubernetes,
@@ -65,6 +69,7 @@ impl Component {
             Self::Containerd => "containerd",
             Self::Coredns => "coredns",
             Self::Helm => "helm",
+            Self::S3 => "versitygw",
             Self::Kubelet => "kubelet",
         }
     }
@@ -75,7 +80,7 @@ impl Component {
             Self::Kubernetes => 15,
             Self::Helm => 5,
             Self::Etcd | Self::Coredns => 3,
-            Self::Containerd | Self::Kubelet => 2,
+            Self::Containerd | Self::Kubelet | Self::S3 => 2,
             Self::Etcd36 => 1,
         }
     }
@@ -88,6 +93,7 @@ impl Component {
             Self::Containerd => "github.com/containerd/containerd/v2",
             Self::Coredns => "github.com/coredns/coredns",
             Self::Helm => "helm.sh/helm/v4",
+            Self::S3 => "github.com/versity/versitygw",
         }
     }
 
@@ -113,6 +119,7 @@ impl Component {
             ],
             Self::Coredns => &[("coredns", ".")],
             Self::Helm => &[("helm", "helm.sh/helm/v4/cmd/helm")],
+            Self::S3 => &[("versitygw", "github.com/versity/versitygw/cmd/versitygw")],
             Self::Kubelet => &[("kubelet", "k8s.io/kubernetes/cmd/kubelet")],
         }
     }
@@ -168,7 +175,7 @@ impl Component {
                 );
             }
             Self::Helm => set("helm.sh/helm/v4/internal/version.version", &release),
-            Self::Etcd | Self::Etcd36 | Self::Coredns => {}
+            Self::Etcd | Self::Etcd36 | Self::Coredns | Self::S3 => {}
         }
         Ok(flags)
     }

@@ -35,6 +35,7 @@ pub mod process;
 pub mod progress;
 pub mod release;
 pub mod rootfs;
+pub mod s3;
 pub mod seed;
 pub mod seed_access;
 mod seed_commands;

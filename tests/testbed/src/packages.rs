@@ -37,6 +37,9 @@ pub const MACHINES: [Program; 9] = [
 /// What tests need to check a machine config without a machine.
 pub const CLOUD_INIT: [Program; 1] = [program("cloud-init", "cloud-init")];
 
+/// What opens a backup without Seedbed.
+pub const BACKUPS: [Program; 2] = [program("age", "age"), program("zstd", "zstd")];
+
 /// Installs the packages of missing `programs` if this is root on Debian. Otherwise, fails and names the packages.
 pub fn ensure(programs: &[Program]) -> Result<()> {
     if missing(programs).is_empty() {

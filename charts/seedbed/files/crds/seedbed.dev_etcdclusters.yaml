@@ -77,6 +77,111 @@ spec:
                 - fieldPath: .port
                   message: port cannot be changed while agents are enabled, because they stay at the old one; restore it, or turn enabled off, turn it on with the new port, and reimage the machines
                   rule: "!(has(self.enabled) && self.enabled && has(oldSelf.enabled) && oldSelf.enabled) || (has(self.port) ? self.port : 10270) == (has(oldSelf.port) ? oldSelf.port : 10270)"
+              backup:
+                description: Backups, with the keys that make them usable. Default none.
+                properties:
+                  recipients:
+                    description: "Who can decrypt the backups: public keys of age, as `age-keygen` prints them. Keep the identities outside the seed."
+                    items:
+                      maxLength: 2048
+                      minLength: 1
+                      type: string
+                    maxItems: 16
+                    minItems: 1
+                    type: array
+                    x-kubernetes-list-type: atomic
+                    x-kubernetes-validations:
+                    - message: recipients must be public keys of age, which begin with age1; age-keygen -y FILE prints that of an identity
+                      rule: self.all(r, r.matches('^age1[02-9ac-hj-np-z]{58,}$'))
+                  retention:
+                    description: Which backups stay. The others are deleted after each new one.
+                    properties:
+                      daily:
+                        description: Keep the newest of each day, for this many days that have one. Default 7.
+                        format: int32
+                        maximum: 1000.0
+                        minimum: 0.0
+                        type: integer
+                      last:
+                        description: Keep this many of the newest. Default 24.
+                        format: int32
+                        maximum: 1000.0
+                        minimum: 1.0
+                        type: integer
+                      weekly:
+                        description: Keep the newest of each week, for this many weeks that have one. Default 4.
+                        format: int32
+                        maximum: 1000.0
+                        minimum: 0.0
+                        type: integer
+                    type: object
+                  s3:
+                    description: A bucket of S3, or of a server with its protocol.
+                    properties:
+                      bucket:
+                        description: Name of the bucket, which has to exist.
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                      caBundle:
+                        description: "Certificates of the CAs to trust for `endpoint`, PEM. Default: the public CAs."
+                        maxLength: 65536
+                        minLength: 1
+                        type: string
+                      credentialsSecretName:
+                        description: "Secret in the same namespace with `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and optionally `AWS_SESSION_TOKEN`.\nRequired, unless the chart lets this namespace use the operator's own credentials."
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                        x-kubernetes-validations:
+                        - message: "credentialsSecretName must be the name of an object in the same namespace: lower-case letters, digits, '-' and '.'"
+                          rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+                      endpoint:
+                        description: "URL of the server without the bucket, such as `https://s3.example.com`. Default: that of AWS in `region`."
+                        maxLength: 255
+                        minLength: 1
+                        type: string
+                      pathStyle:
+                        description: "Name the bucket in the path of requests, not in the host. Default: true with `endpoint`, else false."
+                        type: boolean
+                      prefix:
+                        description: Directory in the bucket, such as `seeds/berlin`. Default none.
+                        maxLength: 255
+                        minLength: 1
+                        type: string
+                      region:
+                        description: Region of the bucket. Default `us-east-1`.
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                    required:
+                    - bucket
+                    type: object
+                  schedule:
+                    description: "When to take one, in the five fields of a CronJob. Default `0 * * * *`: every hour."
+                    maxLength: 128
+                    minLength: 1
+                    type: string
+                    x-kubernetes-validations:
+                    - message: "schedule must have the five fields of a CronJob: minute, hour, day of the month, month, day of the week; for example 0 2 * * SAT"
+                      rule: self.matches('^\\s*([0-9A-Za-z*?,/-]+(\\s+|$)){5}$')
+                  timeZone:
+                    description: Time zone of the schedule and of the days of `retention`, such as `Europe/Berlin`. Default `UTC`.
+                    maxLength: 64
+                    minLength: 1
+                    type: string
+                    x-kubernetes-validations:
+                    - message: timeZone must be a name of the IANA Time Zone Database such as Europe/Berlin
+                      rule: self.matches('^[A-Za-z0-9_+-]+(/[A-Za-z0-9_+-]+)*$')
+                  volume:
+                    description: "`{}`: the volume that the chart mounts into the operator, in the directory `<namespace>/<name>`."
+                    type: object
+                required:
+                - recipients
+                type: object
+                x-kubernetes-validations:
+                - message: s3 or volume must be given, and not both; keep one
+                  rule: has(self.s3) != has(self.volume)
               certificates:
                 description: Certificates and keys.
                 properties:
@@ -927,6 +1032,52 @@ spec:
                 x-kubernetes-list-map-keys:
                 - secretName
                 x-kubernetes-list-type: map
+              backup:
+                description: What the store of `spec.backup` holds.
+                properties:
+                  beforeUpgrade:
+                    description: The minor release for whose upgrade a backup has been taken, such as `v1.37`, while that upgrade is under way.
+                    maxLength: 64
+                    type: string
+                  bytes:
+                    description: Its size in the store.
+                    format: int64
+                    type: integer
+                  count:
+                    description: Number of backups.
+                    format: int32
+                    type: integer
+                  failure:
+                    description: Why the last attempt to read the store, or to take a backup, has failed.
+                    maxLength: 4096
+                    type: string
+                  last:
+                    description: Name of the newest complete backup.
+                    maxLength: 64
+                    type: string
+                  lastTime:
+                    description: When it was taken, RFC 3339.
+                    format: date-time
+                    maxLength: 40
+                    type: string
+                  next:
+                    description: When the next one is due, RFC 3339.
+                    format: date-time
+                    maxLength: 40
+                    type: string
+                  request:
+                    description: The value of the annotation `seedbed.dev/backup-requested` for which a backup was last attempted.
+                    maxLength: 64
+                    type: string
+                  retentionFailure:
+                    description: Why old backups were not deleted after the last one.
+                    maxLength: 4096
+                    type: string
+                  revision:
+                    description: It has everything up to this revision of etcd.
+                    format: int64
+                    type: integer
+                type: object
               clusterID:
                 description: etcd's cluster ID, hexadecimal. Set once a member has answered.
                 maxLength: 16

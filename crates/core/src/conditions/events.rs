@@ -86,6 +86,16 @@ events! {
     KeyspaceOrphaned = Warning "Sharing" on "EtcdCluster"
     /// The operator deleted the keys of a deleted ControlPlane, as a person had confirmed.
     KeyspaceRemoved = Normal "Sharing" on "EtcdCluster"
+    /// A backup is in the store. The note names it.
+    BackupTaken = Normal "BackingUp" on "EtcdCluster"
+    /// The store cannot be read, or a backup has failed. The note says why.
+    BackupNotTaken = Warning "BackingUp" on "EtcdCluster"
+    /// The operator has defragmented the database of a member.
+    Defragmented = Normal "Defragmenting" on "EtcdCluster"
+    /// etcd's database had reached its quota. There is room again, and the operator has disarmed the alarm.
+    DatabaseRepaired = Warning "Defragmenting" on "EtcdCluster"
+    /// A compaction or defragmentation has failed. The note says why.
+    UpkeepFailed = Warning "Defragmenting" on "EtcdCluster"
     /// The operator approved the CertificateSigningRequest of a machine.
     JoinGranted = Normal "Approving" on "NodePool"
     /// The operator denied a CertificateSigningRequest. The note says why.

@@ -104,6 +104,12 @@ pub const ANNOTATION_REMOVAL_DELAY: &str = "seedbed.dev/removal-delay";
 pub const ANNOTATION_APPROVE: &str = "seedbed.dev/approve";
 /// Annotation on a ControlPlane: its machines get new certificates if theirs were issued before this time, RFC 3339.
 pub const ANNOTATION_RENEW: &str = "seedbed.dev/renew";
+/// Annotation on an EtcdCluster that requests a backup whenever its value changes.
+pub const ANNOTATION_BACKUP_REQUESTED: &str = "seedbed.dev/backup-requested";
+/// Annotation with which a ControlPlane has its EtcdCluster backed up before this minor release, such as `v1.37`.
+pub const ANNOTATION_UPGRADING_TO: &str = "seedbed.dev/upgrading-to";
+/// Annotation with a minor release, such as `v1.37`, whose upgrade does not wait for a backup.
+pub const ANNOTATION_SKIP_BACKUP: &str = "seedbed.dev/skip-backup";
 /// Annotation on an EtcdCluster: gives up this revision of etcd's store, because older disks were restored on purpose.
 pub const ANNOTATION_ACCEPT_ROLLBACK: &str = "seedbed.dev/accept-rollback";
 /// Annotation on an EtcdCluster: accepts the ID that etcd has since a snapshot was restored on purpose.

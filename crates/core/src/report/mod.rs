@@ -178,6 +178,9 @@ fn under_way(reason: Reason) -> Phase {
         | Reason::DiskPressure
         | Reason::MachineUnfit
         | Reason::AgentSilent
+        | Reason::NoBackup
+        | Reason::BackupFailed
+        | Reason::BackupOverdue
         | Reason::Blocked => Phase::Degraded,
     }
 }
@@ -271,8 +274,8 @@ fn general<K: Resource<DynamicType = ()>>(
         }
         Phase::DatabaseFull => phase.says(
             "read-only, as etcd's database has reached its quota",
-            "nothing, etcd takes no writes until there is space and the alarm is disarmed",
-            "make space with etcdctl: compact, defrag each member, then alarm disarm",
+            "Seedbed compacts and defragments it, and etcd takes writes again if that frees enough",
+            "if it does not, raise quota-backend-bytes as said below",
         ),
         Phase::DataCorrupt => phase.says(
             "read-only, as etcd has found the data of a member corrupt",

@@ -43,6 +43,7 @@ pub fn resolve(
         fields::apart_from_data(&mut checker, folder, members);
         knows_users(&mut checker, &members.extra_args);
     }
+    super::backup::check(&mut checker, object.spec.backup.as_ref(), true);
     let (cluster, _) = checker.conclude(resolved)?;
     Ok(follow(cluster, object))
 }

@@ -4,6 +4,8 @@
 //! kinds share are in [`fields`]; a check of one kind belongs in that kind's file. Each message names the field, the value
 //! and the fix.
 
+#[doc(hidden)]
+pub mod backup;
 pub mod control_plane;
 pub mod etcd_cluster;
 pub mod fields;

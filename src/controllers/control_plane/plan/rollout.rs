@@ -8,6 +8,7 @@ use super::alone::is_down;
 use super::missing::missing;
 use super::upgrade::{running_version, upgrade};
 use crate::bounds::Bound;
+use crate::controllers::backups::awaited;
 use crate::controllers::control_plane::live::Live;
 use crate::controllers::control_plane::status::lacking;
 use crate::controllers::machines::Quorum;
@@ -109,6 +110,14 @@ pub fn policy(
         Some(untrusted(&why, Bound::UntrustedMessage.limit()))
     });
     let oldest = running_version(object, spec, live);
+    let mut upgrade = upgrade(resolved, etcd, oldest, live, busy);
+    let published = &resolved.versions.now;
+    if let Some(upgrade) = upgrade.as_mut().filter(|one| one.next != *published)
+        && object.spec.backup.is_some()
+        && let Some(why) = awaited(object, etcd, &format!("v1.{}", published.version.minor + 1))
+    {
+        (upgrade.next, upgrade.held) = (published.clone(), Some(why.into()));
+    }
     let facts = Facts {
         // Without an API server, images cannot be pulled ahead. The kubelet pulls them when it starts the pods.
         images: live.images.clone().filter(|_| !is_down),
@@ -116,7 +125,7 @@ pub fn policy(
             oldest.map(|version| version.to_string()),
             resolved.versions.wanted.to_string(),
         ),
-        upgrade: upgrade(resolved, etcd, oldest, live, busy),
+        upgrade,
         now: steady,
         ..facts
     };

@@ -7,6 +7,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::bounds::Bound;
+use crate::controllers::backups::{awaited, upgrade_of_etcd};
 use crate::controllers::machine_secrets::plan::Revisions;
 use crate::controllers::machines::rollout_status::Standing;
 use crate::controllers::machines::{Desired, Quorum};
@@ -144,8 +145,14 @@ pub fn policy(
     };
     // A machine that is reimaged boots with the version of the spec.
     let is_reimaged = cluster.rollout.strategy == RolloutStrategy::Reprovision;
+    let unsaved = upgrade_of_etcd(object).and_then(|to| awaited(object, Some(object), &to));
+    // A member that restarts says nothing of its release, and may come back with the new one.
+    let unsaved = unsaved.filter(|_| !restarts(object));
     Quorum {
-        facts: seed.add_to(facts, group.fault.clone().filter(|_| is_reimaged)),
+        facts: seed.add_to(
+            facts,
+            group.fault.clone().filter(|_| is_reimaged).or(unsaved),
+        ),
         has_leftover: seed.has_leftover(),
     }
 }

@@ -35,7 +35,7 @@ fn write_fault(observed: &Observed) -> Option<(Reason, &'static str)> {
     } else if is_raised(AlarmKind::NoSpace) {
         Some((
             Reason::DatabaseFull,
-            "etcd's database has reached its quota: compact it, defragment every member, then disarm the alarm",
+            "etcd's database has reached its quota: Seedbed compacts and defragments it while all members are healthy",
         ))
     } else {
         None

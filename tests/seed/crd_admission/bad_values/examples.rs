@@ -31,6 +31,10 @@ pub fn of(kind: &str) -> Vec<Value> {
                 }},
                 "kubelet": {"source": {"manual": {}}},
             }})),
+            minimal::three_machines(
+                json!({"spec": {"backup": other_backup(json!({"volume": {}}))}}),
+            ),
+            minimal::three_machines(json!({"spec": {"backup": other_backup(own_ca())}})),
         ],
         "EtcdCluster" => {
             let machine = json!({
@@ -40,7 +44,13 @@ pub fn of(kind: &str) -> Vec<Value> {
             let spec = json!({
                 "machines": [machine], "machineConfig": references(), "rollout": {"drain": "Minor"},
             });
-            vec![etcd_cluster(), minimal::etcd_cluster(json!({"spec": spec}))]
+            let stores = [json!({"volume": {}}), own_ca()]
+                .map(|store| json!({"backup": other_backup(store)}));
+            let others = [spec]
+                .into_iter()
+                .chain(stores)
+                .map(|spec| minimal::etcd_cluster(json!({"spec": spec})));
+            [etcd_cluster()].into_iter().chain(others).collect()
         }
         _ => {
             let kubelet = json!({"source": {"manual": {}}});
@@ -52,6 +62,27 @@ pub fn of(kind: &str) -> Vec<Value> {
             [node_pool()].into_iter().chain(others).collect()
         }
     }
+}
+
+fn backup() -> Value {
+    other_backup(json!({
+        "schedule": "0 * * * *",
+        "timeZone": "Europe/Berlin",
+        "retention": {"last": 24, "daily": 7, "weekly": 4},
+        "s3": {
+            "endpoint": "https://s3.example.net", "region": "eu-central-1", "bucket": "backups", "prefix": "seeds/berlin",
+            "pathStyle": true, "credentialsSecretName": "s3",
+        },
+    }))
+}
+
+fn own_ca() -> Value {
+    json!({"s3": {"bucket": "backups", "caBundle": "-----BEGIN CERTIFICATE-----"}})
+}
+
+fn other_backup(mut fields: Value) -> Value {
+    fields["recipients"] = json!([format!("age1{}", "q".repeat(58))]);
+    fields
 }
 
 fn control_plane() -> Value {
@@ -77,6 +108,7 @@ fn control_plane() -> Value {
         ],
         "agent": agent(),
         "apiServer": api_server,
+        "backup": backup(),
         "certificates": certificates(),
         "clusterName": "prod",
         "controllerManager": component("kube-controller-manager"),
@@ -110,6 +142,7 @@ fn etcd_cluster() -> Value {
     let mut spec = members();
     let more = json!({
         "agent": agent(),
+        "backup": backup(),
         "certificates": certificates(),
         "kubelet": kubelet(),
         "machineConfig": machine_config(),

@@ -57,6 +57,7 @@ pub use text::{
     absolute_path, directory, duration, image_repository, image_tag, label_value, lowercase_sans,
     object_name, sans,
 };
+pub(crate) use windows::time_zone;
 pub use windows::windows;
 
 /// Collects the problems and the applied defaults of one spec.

@@ -53,7 +53,7 @@ fn window(checker: &mut Checker, path: &str, given: &RolloutWindow) -> Option<Ma
 }
 
 /// The operator's image has no time-zone database, so this uses the one compiled into the program.
-fn time_zone(checker: &mut Checker, path: &str, name: &str) -> Option<TimeZone> {
+pub fn time_zone(checker: &mut Checker, path: &str, name: &str) -> Option<TimeZone> {
     let found = TimeZoneDatabase::bundled().get(name).ok();
     let found = found.filter(|zone| !zone.is_unknown());
     if found.is_none() {

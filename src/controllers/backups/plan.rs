@@ -1,0 +1,417 @@
+//! When a backup or upkeep is due, from which member, and what the status says of it. Pure.
+
+use std::time::Duration;
+
+use jiff::{SignedDuration, Timestamp};
+use kube::ResourceExt;
+
+use crate::backup::{Cause, Manifest};
+use crate::bounds::Bound;
+use crate::conditions::{BACKED_UP, Conditions, MEMBERSHIP_SETTLED, Reason, State, is_true};
+use crate::crd::{self, BackupStatus, ControlPlane, EtcdCluster, RolloutPhase, RolloutStatus};
+use crate::domain::{KubeVersion, rfc3339, untrusted};
+use crate::etcd::Space;
+use crate::membership::{AlarmKind, Answer, MemberHealth, MemberView, MemberViews, health};
+use crate::objects::etcd_cluster::owner;
+use crate::objects::hold::Hold;
+use crate::objects::names;
+use crate::resolve::backup::{Policy, resolve};
+use crate::resolve::control_plane::known_version;
+use crate::versions::etcd_minor;
+
+/// How often the store is read, and members are asked how much of their files they use. Also the longest pause after failures.
+const PERIOD: Duration = Duration::from_secs(300);
+/// Pause after the first failure of a backup, which doubles. Also that between the defragmentations of two members.
+const PAUSE: Duration = Duration::from_secs(10);
+/// Pause between attempts to make room in a full database.
+const WHILE_FULL: Duration = Duration::from_secs(60);
+/// Pause after a failed defragmentation, which may have stopped an API server for minutes.
+const AFTER_FAILED_UPKEEP: Duration = Duration::from_secs(3600);
+/// How long a backup may be late: it may wait for its turn, and takes time.
+const GRACE: SignedDuration = SignedDuration::from_mins(30);
+/// A smaller database is not worth stopping a member for.
+const SMALL_BYTES: u64 = 100 << 20;
+
+/// What the jobs of this process have found. Times are those of the monotonic clock.
+#[derive(Default)]
+pub struct History {
+    /// `None`: the store has not been read.
+    backup: Option<(Order, BackupStatus, Duration)>,
+    failures: u32,
+    next_upkeep: Duration,
+    next_repair: Duration,
+    /// Why a full database is still full.
+    pub still_full: Option<String>,
+}
+
+/// A job.
+pub enum Chore {
+    /// Read the store, and take a backup if one is due.
+    Backup(Box<Order>),
+    /// Defragment a member, or make room in a full database. `is_new`: that has not been tried yet.
+    Upkeep { is_new: bool },
+}
+
+/// What a backup job goes by.
+#[derive(Clone)]
+pub struct Order {
+    pub spec: crd::Backup,
+    /// The cluster's ID, which a restore changes.
+    pub cluster_id: Option<String>,
+    /// A request that has had no answer.
+    pub request: Option<String>,
+    /// An upgrade that has had no backup.
+    pub upgrade: Option<String>,
+}
+
+/// The end of a job.
+pub enum Outcome {
+    Backup(Box<(Order, BackupStatus)>),
+    Upkeep(Upkeep),
+}
+
+pub enum Upkeep {
+    NotNeeded,
+    /// Another member may need it, too. Or it was not the time.
+    Again,
+    Failed,
+    StillFull(String),
+}
+
+impl History {
+    pub fn note(&mut self, outcome: Outcome, now: Duration) {
+        match outcome {
+            Outcome::Backup(found) => {
+                let (order, row) = *found;
+                self.failures = row.failure.as_ref().map_or(0, |_| self.failures + 1);
+                self.backup = Some((order, row, now));
+            }
+            Outcome::Upkeep(upkeep) => {
+                let (upkeep, repair, still_full) = match upkeep {
+                    Upkeep::NotNeeded => (PERIOD, PAUSE, None),
+                    Upkeep::Again => (PAUSE, PAUSE, None),
+                    Upkeep::Failed => (AFTER_FAILED_UPKEEP, PAUSE, None),
+                    Upkeep::StillFull(why) => (PERIOD, WHILE_FULL, Some(why)),
+                };
+                (self.next_upkeep, self.next_repair) = (now + upkeep, now + repair);
+                self.still_full = still_full;
+            }
+        }
+    }
+
+    /// `status.backup`.
+    pub fn row(&self, cluster: &EtcdCluster) -> Option<BackupStatus> {
+        cluster.spec.backup.as_ref()?;
+        let (found, stored) = (self.backup.as_ref(), stored_row(cluster));
+        let mut row = found.map(|(_, row, _)| row).or(stored)?.clone();
+        // An upgrade that was given up gets another backup when it is tried again.
+        let upgrade = upgrade_of_etcd(cluster);
+        row.before_upgrade
+            .take_if(|done| Some(&*done) != upgrade.as_ref());
+        Some(row)
+    }
+}
+
+pub fn stored_row(cluster: &EtcdCluster) -> Option<&BackupStatus> {
+    cluster.status.as_ref()?.backup.as_ref()
+}
+
+/// Why a cluster gets neither backups nor upkeep now.
+pub fn why_idle(cluster: &EtcdCluster) -> Option<&'static str> {
+    if Hold::of(cluster, cluster.spec.paused).is_some() {
+        Some("it is paused, or moves to another seed")
+    } else {
+        let is_restored = cluster.annotations().contains_key("seedbed.dev/restoring");
+        is_restored.then_some("it is being restored")
+    }
+}
+
+/// The job to start. A full database comes first, and otherwise backups do. `cluster` has the status that was just written.
+pub fn next(
+    cluster: &EtcdCluster,
+    views: &MemberViews,
+    history: &History,
+    wall: Timestamp,
+    now: Duration,
+) -> Option<Chore> {
+    if why_idle(cluster).is_some() {
+        return None;
+    }
+    let is_calm = is_calm(cluster, views);
+    let upkeep = Chore::Upkeep {
+        is_new: history.still_full.is_none(),
+    };
+    if is_calm && is_full(views) && now >= history.next_repair {
+        return Some(upkeep);
+    }
+    let is_large = views
+        .answers()
+        .any(|(_, answer)| answer.db_size_bytes.unsigned_abs() >= SMALL_BYTES);
+    let upkeep =
+        (is_calm && is_large && !is_full(views) && now >= history.next_upkeep).then_some(upkeep);
+    let order = order(cluster, views, history, wall, now);
+    order.map(|order| Chore::Backup(Box::new(order))).or(upkeep)
+}
+
+fn order(
+    cluster: &EtcdCluster,
+    views: &MemberViews,
+    history: &History,
+    wall: Timestamp,
+    now: Duration,
+) -> Option<Order> {
+    let row = stored_row(cluster).cloned().unwrap_or_default();
+    let request = annotation(cluster, names::ANNOTATION_BACKUP_REQUESTED);
+    let order = Order {
+        spec: cluster.spec.backup.clone()?,
+        cluster_id: cluster.status.as_ref()?.cluster_id.clone(),
+        request: request.filter(|request| row.request.as_ref() != Some(request)),
+        upgrade: upgrade_of_etcd(cluster).filter(|to| row.before_upgrade.as_ref() != Some(to)),
+    };
+    let Some((last, _, ended)) = &history.backup else {
+        return Some(order);
+    };
+    let waited = now.saturating_sub(*ended);
+    let next = row.next.and_then(|next| next.parse::<Timestamp>().ok());
+    let is_wanted = order.upgrade.is_some()
+        || last.cluster_id != order.cluster_id
+        || next.is_none_or(|next| next <= wall);
+    let is_time = match history.failures {
+        0 => {
+            is_wanted
+                && waited >= Duration::from_secs(1)
+                && source(views, Cause::Schedule).is_some()
+        }
+        failures => waited >= PAUSE * (1 << (failures - 1).min(5)),
+    };
+    (is_time || waited >= PERIOD || last.spec != order.spec || order.request.is_some())
+        .then_some(order)
+}
+
+/// Why a backup is to be taken now, if the store has this one as its newest.
+pub fn cause(
+    order: &Order,
+    policy: &Policy,
+    newest: Option<&Manifest>,
+    now: Timestamp,
+) -> Option<Cause> {
+    if order.upgrade.is_some() {
+        return Some(Cause::Upgrade);
+    } else if order.request.is_some() {
+        return Some(Cause::Request);
+    }
+    (due(order, policy, newest).is_none_or(|due| due <= now)).then_some(Cause::Schedule)
+}
+
+/// When the schedule wants the next backup. `None`: at once, because there is none, or only one from before a restore, or for
+/// other recipients.
+pub fn due(order: &Order, policy: &Policy, newest: Option<&Manifest>) -> Option<Timestamp> {
+    let newest = newest.filter(|newest| {
+        let of = &newest.origin;
+        of.recipients == policy.recipients && order.cluster_id.iter().all(|id| *id == of.cluster_id)
+    });
+    newest.map(|newest| policy.next(newest.time()))
+}
+
+/// The member to take a snapshot of: a healthy voter, and the leader only if there is no other. Before a restore, any voter will
+/// do whose data is not in doubt, and the one that has applied most is best.
+pub fn source(views: &MemberViews, cause: Cause) -> Option<(&MemberView, &Answer)> {
+    let is_sound = |answer: &Answer| {
+        !answer.is_learner
+            && !answer
+                .errors
+                .iter()
+                .any(|alarm| alarm.doubts(answer.member_id))
+    };
+    let voters = || views.answers().filter(|(_, answer)| is_sound(answer));
+    let healthy = voters().filter(|(view, _)| health(view, views) == MemberHealth::Healthy);
+    let healthy = healthy.max_by_key(|(_, answer)| (!leads(answer), answer.raft_applied_index));
+    let furthest = voters().max_by_key(|(_, answer)| answer.raft_applied_index);
+    healthy.or(furthest.filter(|_| cause == Cause::Restore))
+}
+
+fn leads(answer: &Answer) -> bool {
+    answer.leader == Some(answer.member_id)
+}
+
+/// Sets `BackedUp`, if there is a `spec`. It goes by the time, too, so it turns false even if nobody reads the store.
+pub fn set_condition(
+    conditions: &mut Conditions,
+    spec: Option<&crd::Backup>,
+    row: Option<&BackupStatus>,
+    now: Timestamp,
+) {
+    let Some(spec) = spec else {
+        return;
+    };
+    let Some(row) = row else {
+        let text = "the store has not been read yet";
+        return conditions.set(BACKED_UP, State::Unknown, Reason::NotObserved, text);
+    };
+    let last = row
+        .last_time
+        .as_ref()
+        .and_then(|time| time.parse::<Timestamp>().ok());
+    let due = last
+        .zip(resolve(spec).ok())
+        .map(|(last, policy)| policy.next(last));
+    let (reason, text) = match (&row.failure, due) {
+        (Some(failure), _) => (Reason::BackupFailed, failure.clone()),
+        (None, None) => (
+            Reason::NoBackup,
+            "the store holds no backup of this cluster; one is taken once etcd is healthy"
+                .to_owned(),
+        ),
+        (None, Some(due)) if now.duration_since(due) > GRACE => (
+            Reason::BackupOverdue,
+            format!(
+                "the backup that was due at {} is missing; none is taken without a quorum, or while the cluster is paused",
+                rfc3339(due)
+            ),
+        ),
+        (None, Some(_)) => {
+            let undeleted = row.retention_failure.as_ref();
+            (
+                Reason::AsDesired,
+                undeleted
+                    .map(|why| format!("old backups are not deleted: {why}"))
+                    .unwrap_or_default(),
+            )
+        }
+    };
+    conditions.set(BACKED_UP, reason == Reason::AsDesired, reason, text);
+}
+
+fn annotation(object: &impl ResourceExt, key: &str) -> Option<String> {
+    object
+        .annotations()
+        .get(key)
+        .map(|value| untrusted(value, 64))
+}
+
+/// The minor release that a ControlPlane gets next, such as `v1.37`, if it is upgraded and has backups.
+pub fn upgrade_of_control_plane(object: &ControlPlane) -> Option<String> {
+    object.spec.backup.as_ref()?;
+    let (runs, wanted) = (
+        known_version(object)?.minor,
+        object.spec.version.parse::<KubeVersion>().ok()?.minor,
+    );
+    (runs < wanted).then(|| format!("v1.{}", runs + 1))
+}
+
+/// The same for an EtcdCluster: what its ControlPlane has told it, or else a release of etcd that no member has yet.
+pub fn upgrade_of_etcd(cluster: &EtcdCluster) -> Option<String> {
+    let spec = &cluster.spec;
+    spec.backup.as_ref()?;
+    if owner(cluster).is_some() {
+        return annotation(cluster, names::ANNOTATION_UPGRADING_TO);
+    }
+    let wanted = etcd_minor(spec.image_tag.as_ref().unwrap_or(&spec.version))?;
+    let members = cluster.status.as_ref()?.members.iter();
+    let runs = members
+        .filter_map(|member| etcd_minor(member.version.as_ref()?))
+        .max()?;
+    (runs < wanted).then(|| format!("v3.{wanted}"))
+}
+
+/// Why the upgrade of `object` to this minor release has to wait. `etcd` has its data.
+pub fn awaited(
+    object: &impl ResourceExt,
+    etcd: Option<&EtcdCluster>,
+    release: &str,
+) -> Option<String> {
+    let (key, row) = (names::ANNOTATION_SKIP_BACKUP, etcd.and_then(stored_row));
+    let taken = row.and_then(|row| row.before_upgrade.as_deref());
+    if taken == Some(release) || annotation(object, key).as_deref() == Some(release) {
+        return None;
+    }
+    let state = match row.and_then(|row| row.failure.as_ref()) {
+        Some(_) => "has failed, as condition BackedUp says",
+        None => "is not stored yet",
+    };
+    Some(format!(
+        "the backup before {release} {state}; to upgrade without one, set the annotation {key}={release}"
+    ))
+}
+
+pub fn is_full(views: &MemberViews) -> bool {
+    let mut alarms = views.answers().flat_map(|(_, answer)| &answer.errors);
+    alarms.any(|alarm| alarm.kind == AlarmKind::NoSpace)
+}
+
+pub fn is_rolling(rollout: Option<&RolloutStatus>) -> bool {
+    rollout.is_some_and(|rollout| rollout.phase == RolloutPhase::Rolling || rollout.restarts())
+}
+
+/// Whether the cluster can do without a member for a while: all are healthy voters, and nothing changes them.
+pub fn is_calm(cluster: &EtcdCluster, views: &MemberViews) -> bool {
+    let is_settled = cluster.status.as_ref().is_some_and(|status| {
+        is_true(&status.conditions, MEMBERSHIP_SETTLED)
+            && status.pending_operation.is_none()
+            && !is_rolling(status.rollout.as_ref())
+    });
+    let is_sound = |answer: &Answer| {
+        !answer.is_learner
+            && answer
+                .errors
+                .iter()
+                .all(|alarm| alarm.kind != AlarmKind::Corrupt)
+    };
+    is_settled
+        && views
+            .members
+            .iter()
+            .all(|view| health(view, views) == MemberHealth::Healthy)
+        && views.answers().all(|(_, answer)| is_sound(answer))
+}
+
+/// The members in the order of their defragmentation: the leader last.
+pub fn in_order(views: &MemberViews) -> Vec<&MemberView> {
+    let mut members: Vec<_> = views.answers().collect();
+    members.sort_by_key(|(_, answer)| leads(answer));
+    members.into_iter().map(|(view, _)| view).collect()
+}
+
+/// Whether defragmenting one of this many members frees enough to stop it, and its API server, meanwhile. The only member is
+/// stopped only to keep it from getting full.
+pub fn is_worthwhile(space: Space, members: usize) -> bool {
+    let unused = space.file_bytes.saturating_sub(space.used_bytes);
+    let is_wasteful = space.file_bytes >= SMALL_BYTES && unused >= space.file_bytes / 100 * 45;
+    let is_tight = space.file_bytes >= space.quota_bytes / 10 * 8 && frees_some(space);
+    is_tight || (is_wasteful && members > 1)
+}
+
+pub fn frees_some(space: Space) -> bool {
+    space.file_bytes.saturating_sub(space.used_bytes) >= space.file_bytes / 10
+}
+
+/// What to do if the alarm of a full database has to stay: with less than a tenth of the quota free, it would be back at once.
+pub fn lacks_room(cluster: &EtcdCluster, spaces: &[Space]) -> Option<String> {
+    let tight = spaces
+        .iter()
+        .find(|space| space.file_bytes > space.quota_bytes / 10 * 9)?;
+    let field = owner(cluster).map_or("spec.extraArgs", |_| "spec.etcd.extraArgs");
+    let (used, quota) = (tight.file_bytes, tight.quota_bytes);
+    let enough = used
+        .max(quota)
+        .saturating_mul(2)
+        .min(Bound::BackupBytes.limit() as u64)
+        >> 20
+        << 20;
+    Some(format!(
+        "that has left {} of the quota of {} in use: delete objects, or raise quota-backend-bytes in {field} to {enough}",
+        in_words(used),
+        in_words(quota)
+    ))
+}
+
+/// A size for people.
+pub fn in_words(bytes: u64) -> String {
+    let (shift, unit) = match bytes {
+        ..0x10_0000 => (10, "KiB"),
+        0x10_0000..0x4000_0000 => (20, "MiB"),
+        _ => (30, "GiB"),
+    };
+    let tenths = bytes.saturating_mul(10) >> shift;
+    format!("{}.{} {unit}", tenths / 10, tenths % 10)
+}

@@ -1,0 +1,125 @@
+//! The job that defragments one member, or makes room in a full database.
+
+use kube::ResourceExt;
+
+use super::plan::{self, Outcome, Upkeep, in_words};
+use super::{Job, endpoint, take};
+use crate::bounds::Bound;
+use crate::conditions::EventReason;
+use crate::crd::{ControlPlane, EtcdCluster};
+use crate::domain::untrusted;
+use crate::etcd::{EtcdError, Space};
+use crate::kube_ext::guarded::Guarded;
+use crate::membership::{MemberView, MemberViews};
+use crate::objects::etcd_cluster::owner;
+
+impl Job {
+    pub(super) async fn upkeep(self, is_new: bool) -> Outcome {
+        let Some(views) = self.calm_views().await else {
+            return Outcome::Upkeep(Upkeep::Again);
+        };
+        let is_full = plan::is_full(&views);
+        let done = match is_full {
+            true => self.make_room(&views, is_new).await,
+            false => self.defragment_one(&views).await,
+        };
+        Outcome::Upkeep(match done {
+            Ok(upkeep) => upkeep,
+            Err(error) => {
+                let why = untrusted(&error.to_string(), Bound::UntrustedMessage.limit());
+                self.tell(EventReason::UpkeepFailed, why.clone()).await;
+                match is_full {
+                    true => Upkeep::StillFull(format!("that has failed: {why}")),
+                    false => Upkeep::Failed,
+                }
+            }
+        })
+    }
+
+    async fn tell(&self, reason: EventReason, note: String) {
+        self.events
+            .publish(&self.cluster, &reason.event(note))
+            .await;
+    }
+
+    /// The members' answers, if one of them may stop now. Goes by the objects as they are stored: a rollout is on record before
+    /// it asks for a member, and gets none while another is unhealthy, as one is during its defragmentation.
+    async fn calm_views(&self) -> Option<MemberViews> {
+        let views = self.views(&self.cluster).await;
+        let cluster = self.live().await.ok()?;
+        if let Some(name) = owner(&cluster) {
+            let api = take::api::<Guarded<ControlPlane>>(&self.client, &cluster);
+            let object = api.get(name).await.ok()?.object.ok()?;
+            if plan::is_rolling(object.status.as_ref()?.rollout.as_ref()) {
+                return None;
+            }
+        }
+        let slots =
+            |cluster: &EtcdCluster| Some(cluster.status.as_ref()?.ledger.as_ref()?.slots.clone());
+        (slots(&cluster) == slots(&self.cluster) && plan::is_calm(&cluster, &views))
+            .then_some(views)
+    }
+
+    async fn space(&self, member: &MemberView) -> Result<Space, EtcdError> {
+        self.etcd.space(&endpoint(&member.peer_url)).await
+    }
+
+    async fn defragment_one(&self, views: &MemberViews) -> Result<Upkeep, EtcdError> {
+        for member in plan::in_order(views) {
+            let space = self.space(member).await?;
+            if plan::is_worthwhile(space, views.members.len()) {
+                self.defragment(member, space).await?;
+                return Ok(Upkeep::Again);
+            }
+        }
+        Ok(Upkeep::NotNeeded)
+    }
+
+    /// Returns whether the cluster was still calm.
+    async fn defragment(&self, member: &MemberView, before: Space) -> Result<bool, EtcdError> {
+        if self.calm_views().await.is_none() {
+            return Ok(false);
+        }
+        self.etcd.defragment(&endpoint(&member.peer_url)).await?;
+        let after = self.space(member).await?;
+        let (before, after) = (in_words(before.file_bytes), in_words(after.file_bytes));
+        let note = format!(
+            "the database of {} has shrunk from {before} to {after}",
+            member.name
+        );
+        self.tell(EventReason::Defragmented, note).await;
+        Ok(true)
+    }
+
+    /// API servers cannot compact a full database, because they write a key to agree on that.
+    async fn make_room(&self, views: &MemberViews, is_new: bool) -> Result<Upkeep, EtcdError> {
+        let members = plan::in_order(views);
+        let spaces = || futures::future::try_join_all(members.iter().map(|one| self.space(one)));
+        let Some(leader) = members.last().map(|leader| endpoint(&leader.peer_url)) else {
+            return Ok(Upkeep::Again);
+        };
+        if plan::lacks_room(&self.cluster, &spaces().await?).is_some() {
+            let revision = self.etcd.space(&leader).await?.revision;
+            for member in &members {
+                self.etcd
+                    .compact(&endpoint(&member.peer_url), revision)
+                    .await?;
+                let space = self.space(member).await?;
+                // Pages count as used until the next write, so only an attempt shows what a compaction has freed.
+                if (is_new || plan::frees_some(space)) && !self.defragment(member, space).await? {
+                    return Ok(Upkeep::Again);
+                }
+            }
+        }
+        if let Some(why) = plan::lacks_room(&self.cluster, &spaces().await?) {
+            return Ok(Upkeep::StillFull(why));
+        }
+        self.etcd.disarm_no_space(&leader).await?;
+        let note = format!(
+            "the database of {} had reached its quota, and takes writes again; if this recurs, raise quota-backend-bytes",
+            self.cluster.name_any()
+        );
+        self.tell(EventReason::DatabaseRepaired, note).await;
+        Ok(Upkeep::NotNeeded)
+    }
+}

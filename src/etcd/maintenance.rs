@@ -1,0 +1,98 @@
+//! Calls about a member's database file. Those that may take minutes have a connection of their own.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client, CompactionOptions};
+use futures::stream::{self, Stream, TryStreamExt};
+
+use super::api::{MemberEndpoint, Space};
+use super::client::{EtcdClients, SNAPSHOT_IDLE, timeout};
+use super::error::EtcdError;
+
+/// Deadline of a compaction or a defragmentation. 8 GiB take less than a minute on a good disk.
+const REWRITE_TIMEOUT: Duration = Duration::from_secs(480);
+/// etcd's default, which a member may report as 0.
+const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
+
+impl EtcdClients {
+    pub(super) async fn ask_space(&self, member: &MemberEndpoint) -> Result<Space, EtcdError> {
+        let status = self.client(member).await?.status().await;
+        let status = status.map_err(|error| EtcdError::call(&member.client_url, &error))?;
+        Ok(Space {
+            file_bytes: status.db_size().unsigned_abs(),
+            used_bytes: status.raft_used_db_size().unsigned_abs(),
+            quota_bytes: match status.db_size_quota() {
+                0 => DEFAULT_QUOTA_BYTES,
+                // A negative one turns the quota off.
+                quota => quota.try_into().unwrap_or(u64::MAX),
+            },
+            revision: status.header().map_or(0, |header| header.revision()),
+        })
+    }
+
+    pub(super) fn blobs<'a>(
+        &'a self,
+        member: &'a MemberEndpoint,
+    ) -> impl Stream<Item = Result<Bytes, EtcdError>> + 'a {
+        let failed = |error: etcd_client::Error| EtcdError::call(&member.client_url, &error);
+        let begun = async move {
+            let mut client = self.connect(member, SNAPSHOT_IDLE).await?;
+            let blobs = client.snapshot().await.map_err(failed)?;
+            Ok(stream::try_unfold(
+                (client, blobs),
+                move |(client, mut blobs)| async move {
+                    let next = tokio::time::timeout(SNAPSHOT_IDLE, blobs.message()).await;
+                    let next = next
+                        .map_err(|_| timeout(member, SNAPSHOT_IDLE))?
+                        .map_err(failed)?;
+                    // A member that cannot read its database sends empty ones for ever.
+                    let next = next.filter(|next| !next.blob().is_empty());
+                    Ok::<_, EtcdError>(
+                        next.map(|next| (Bytes::copy_from_slice(next.blob()), (client, blobs))),
+                    )
+                },
+            ))
+        };
+        stream::once(begun).try_flatten()
+    }
+
+    /// Makes a change that may take long.
+    pub(super) async fn rewrite(
+        &self,
+        member: &MemberEndpoint,
+        call: impl AsyncFnOnce(&mut Client) -> Result<(), etcd_client::Error>,
+    ) -> Result<(), EtcdError> {
+        let mut client = self.connect(member, REWRITE_TIMEOUT).await?;
+        if !(self.may_change)() {
+            return Err(EtcdError::NotLeading);
+        }
+        let done = tokio::time::timeout(REWRITE_TIMEOUT, call(&mut client)).await;
+        let done = done.map_err(|_| timeout(member, REWRITE_TIMEOUT))?;
+        done.map_err(|error| EtcdError::call(&member.client_url, &error))
+    }
+}
+
+pub(super) async fn compact(client: &mut Client, revision: i64) -> Result<(), etcd_client::Error> {
+    let physical = CompactionOptions::new().with_physical();
+    match client.compact(revision, Some(physical)).await {
+        // Even then, etcd answers only once this member has carried out the earlier one.
+        Err(error) if error.to_string().contains("has been compacted") => Ok(()),
+        done => done.map(drop),
+    }
+}
+
+/// Each alarm names a member, which may have been removed since.
+pub(super) async fn disarm_no_space(client: &mut Client) -> Result<(), etcd_client::Error> {
+    let raised = client
+        .alarm(AlarmAction::Get, AlarmType::Nospace, None)
+        .await?;
+    for alarm in raised.alarms() {
+        let mut which = AlarmOptions::new();
+        which.with_member(alarm.member_id());
+        client
+            .alarm(AlarmAction::Deactivate, AlarmType::Nospace, Some(which))
+            .await?;
+    }
+    Ok(())
+}
