@@ -17,7 +17,7 @@ pub(crate) use error::Error;
 // For the fuzz target.
 pub use manifest::Manifest;
 pub(crate) use manifest::{Cause, File, Name, Origin, Owner};
-pub(crate) use s3::Credentials;
+pub(crate) use s3::{Credentials, SECRET_KEYS};
 pub(crate) use seal::{Identities, seal, unseal};
 pub(crate) use store::{Folder, LATEST, Store, within};
 pub(crate) use transfer::Content;

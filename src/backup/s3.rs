@@ -23,6 +23,8 @@ use crate::resolve::backup::Bucket;
 const KEY_ID: &str = "AWS_ACCESS_KEY_ID";
 const KEY: &str = "AWS_SECRET_ACCESS_KEY";
 const TOKEN: &str = "AWS_SESSION_TOKEN";
+/// The keys that are read of `credentialsSecretName`.
+pub(crate) const SECRET_KEYS: [&str; 3] = [KEY_ID, KEY, TOKEN];
 /// How clouds hand a role to a pod. Not all of `AWS_*`: other variables would change where a tenant's backups go.
 const ROLE: [&str; 7] = [
     "AWS_WEB_IDENTITY_TOKEN_FILE",

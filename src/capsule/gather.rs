@@ -12,6 +12,7 @@ use kube::{Api, Client, Resource, ResourceExt};
 use serde::Serialize;
 
 use super::{Capsule, CapsuleError, Owner};
+use crate::backup::SECRET_KEYS;
 use crate::bounds::Bound;
 use crate::controllers::etcd_cluster::ledger_text;
 use crate::controllers::references::contents_of;
@@ -99,6 +100,17 @@ impl Capsule {
                 sources.flat_map(source_references).chain(own).collect()
             }
         };
+        let backup = match &self.owner {
+            Owner::EtcdCluster(object) => object.spec.backup.as_ref(),
+            Owner::ControlPlane(object) => object.spec.backup.as_ref(),
+        };
+        if let Some(name) = backup.and_then(|it| it.s3.as_ref()?.credentials_secret_name.as_ref()) {
+            references.extend(SECRET_KEYS.map(|key| ContentRef {
+                kind: ContentKind::Secret,
+                name: name.clone(),
+                key: key.to_owned(),
+            }));
+        }
         let pools = self.node_pools.iter();
         references.extend(pools.flat_map(|pool| node_pool::references(&pool.spec)));
         references

@@ -27,6 +27,7 @@ mod join_command;
 mod kubeconfig;
 mod machines;
 pub(crate) mod manifest;
+mod move_cluster;
 mod objects;
 mod plan;
 mod reboot;
@@ -61,6 +62,7 @@ enum Command {
     Renew(renew::Renew),
     Reboot(reboot::Reboot),
     Backup(backup::Backup),
+    Move(move_cluster::Move),
     Import(import::Import),
     Render(render::Render),
     JoinCommand(join_command::JoinCommand),
@@ -134,6 +136,7 @@ fn carry_out(command: Command) -> Result<ExitCode, Box<dyn Error>> {
         Command::Reboot(args) => block_on(reboot::reboot(args, out))?,
         Command::Backup(args) => block_on(Box::pin(backup::backup(args, out)))?,
         Command::Renew(args) => block_on(renew::renew(args, out))?,
+        Command::Move(args) => block_on(move_cluster::move_cluster(args, out))?,
         Command::Init(args) => block_on(init::init(args, out))?,
         Command::Up(args) => block_on(up::up(args, out))?,
         Command::Deliver(args) => block_on(deliver::deliver(args))?,

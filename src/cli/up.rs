@@ -8,7 +8,7 @@ mod cluster;
 mod completion;
 mod founding;
 mod operator;
-mod state;
+pub(super) mod state;
 
 use std::error::Error;
 use std::io::Write;

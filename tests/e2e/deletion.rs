@@ -41,7 +41,7 @@ fn static_pods(cluster: &Cluster<'_>, machines: &[Arc<Machine>]) -> Result<Vec<S
 }
 
 /// The data of the Secrets with keys and user data, by name.
-fn keys(cluster: &Cluster<'_>) -> Result<BTreeMap<String, Value>> {
+pub fn keys(cluster: &Cluster<'_>) -> Result<BTreeMap<String, Value>> {
     let selector = format!(
         "--selector=seedbed.dev/control-plane={},seedbed.dev/content in (ca,certificates,kubeconfig,machine-config)",
         cluster.name

@@ -50,6 +50,7 @@ mod keyless;
 mod kills;
 mod kubelet;
 mod membership;
+mod moves;
 mod node_pools;
 mod older_release;
 mod operator_killed;

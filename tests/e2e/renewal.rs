@@ -265,7 +265,7 @@ fn shorten_kubelets(spec: &mut Value) {
     spec["controllerManager"]["extraArgs"] = json!([validity]);
 }
 
-fn bring_up_with<'a>(
+pub(super) fn bring_up_with<'a>(
     stage: &'a MachineStage,
     name: &str,
     change: impl FnOnce(&mut Value),
@@ -317,7 +317,7 @@ fn wait_copies(machines: &[Arc<Machine>]) -> Result<()> {
 }
 
 /// The process ID of each machine's kubelet.
-fn kubelets(machines: &[Arc<Machine>]) -> Result<Vec<String>> {
+pub(super) fn kubelets(machines: &[Arc<Machine>]) -> Result<Vec<String>> {
     let show = ["systemctl", "show", "--property=MainPID", "kubelet"];
     machines.iter().map(|machine| machine.exec(&show)).collect()
 }

@@ -45,7 +45,6 @@ const MOST_THREADS: usize = 4;
 /// `SCENARIO=lost,drift` those with either.
 #[test]
 fn scenarios_are_as_they_were() {
-    seedbed::own_image::set("registry.example.net/seedbed:of-the-operator".to_owned());
     let wanted = std::env::var("SCENARIO").unwrap_or_default();
     let files = std::fs::read_dir(script::folder()).unwrap();
     let files = files.map(|entry| entry.unwrap().file_name().into_string().unwrap());

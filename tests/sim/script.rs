@@ -52,6 +52,7 @@ pub fn told(text: &str) -> String {
 }
 
 fn play(name: &str, text: &str) -> Played {
+    seedbed::own_image::set("registry.example.net/seedbed:of-the-operator".to_owned());
     let earlier = text
         .lines()
         .next()

@@ -20,7 +20,7 @@ pub(in crate::cli) struct StoreArgs {
     /// Find the bucket by spec.backup in this manifest, without a seed. The key comes from its Secret in the manifest, or else
     /// from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Can be given several times.
     #[arg(short, long = "file", value_name = "FILE")]
-    files: Vec<PathBuf>,
+    pub files: Vec<PathBuf>,
 
     /// Read the backups in this directory, without a seed: a download, or NAMESPACE/NAME on the operator's volume.
     #[arg(long, value_name = "DIRECTORY", conflicts_with = "files")]

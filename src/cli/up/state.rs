@@ -24,12 +24,12 @@ use crate::cli::render::files::{
 use crate::deliver::say;
 use crate::yaml::to_yaml;
 
-pub(super) type Recipient = age::x25519::Recipient;
+pub(in crate::cli) type Recipient = age::x25519::Recipient;
 
 const PKI: &str = "pki";
 /// Exists from the moment at which a machine may have these keys.
 const KUBECONFIG: &str = "kubeconfig";
-const KEYS: &str = "keys.age";
+pub(in crate::cli) const KEYS: &str = "keys.age";
 
 pub(super) struct State {
     path: PathBuf,
@@ -128,23 +128,25 @@ impl State {
     }
 }
 
-/// The `given` recipients, or else that of the user's own identity.
-pub(super) fn recipients(given: Vec<Recipient>) -> Result<Vec<Recipient>, Box<dyn Error>> {
-    if !given.is_empty() {
-        return Ok(given);
-    }
+/// The file with the user's own identity. `None`: there is no home directory.
+pub(in crate::cli) fn identity_file() -> Option<PathBuf> {
     let config = std::env::var_os("XDG_CONFIG_HOME").filter(|path| !path.is_empty());
     let config = config
         .map(PathBuf::from)
         .or_else(|| Some(std::env::home_dir()?.join(".config")));
-    let folder = config
-        .ok_or("there is no home directory; give --recipient")?
-        .join("seedbed");
-    let path = folder.join("identity.txt");
+    Some(config?.join("seedbed/identity.txt"))
+}
+
+/// The `given` recipients, or else that of the user's own identity.
+pub(in crate::cli) fn recipients(given: Vec<Recipient>) -> Result<Vec<Recipient>, Box<dyn Error>> {
+    if !given.is_empty() {
+        return Ok(given);
+    }
+    let path = identity_file().ok_or("there is no home directory; give --recipient")?;
     let text = match fs::read_to_string(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             let text = format!("{}\n", Identity::generate().to_string().expose_secret());
-            private_folder(&folder)?;
+            private_folder(&path.with_file_name(""))?;
             write_file(&path, 0o600, text.as_bytes())?;
             say(
                 "seedbed",
