@@ -17,6 +17,7 @@
 //! - What all reconciles share: `context`.
 
 pub(crate) mod backups;
+mod capsule;
 pub mod context;
 pub mod control_plane;
 mod dialer;

@@ -1,11 +1,11 @@
 //! Whether a cluster may leave one seed and enter another. Pure. Errors are for people.
 
 use k8s_openapi::api::core::v1::ConfigMap;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 use serde::Serialize;
 use serde_json::json;
 
-use super::seed::conditions;
 use crate::capsule::{Capsule, Owner};
 use crate::conditions::{QUORUM_HEALTHY, is_true};
 use crate::crd::EtcdCluster;
@@ -105,4 +105,9 @@ pub(super) fn is_at_rest(
         ),
         false => Ok(()),
     }
+}
+
+/// The conditions of an object of any of our kinds.
+pub(super) fn conditions(object: &impl Serialize) -> Vec<Condition> {
+    serde_json::from_value(json!(object)["status"]["conditions"].take()).unwrap_or_default()
 }

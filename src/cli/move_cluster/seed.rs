@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::Result;
-use super::check;
+use super::check::{self, conditions};
 use crate::capsule::Capsule;
 use crate::cli::reason;
 use crate::cli::seed::{ConnectError, Owner, required_owner};
@@ -262,9 +262,4 @@ impl Seed {
         };
         self.until(name, is_held).await
     }
-}
-
-/// The conditions of an object of any of our kinds.
-pub(super) fn conditions(object: &impl Serialize) -> Vec<Condition> {
-    serde_json::from_value(json!(object)["status"]["conditions"].take()).unwrap_or_default()
 }

@@ -11,8 +11,8 @@ use kube::ResourceExt;
 use serde_json::{Value, json};
 
 use super::Result;
-use super::check::{self, Place};
-use super::seed::{Kind, Run, Seed, conditions};
+use super::check::{self, Place, conditions};
+use super::seed::{Kind, Run, Seed};
 use crate::capsule::{Capsule, Owner};
 use crate::conditions::{MACHINE_CONFIGS_PUBLISHED, READY, Reason, is_true};
 use crate::crd::{ControlPlane, EtcdCluster, NodePool};

@@ -217,7 +217,7 @@ fn conditions(facts: &Facts<'_>, stored: &ControlPlaneStatus) -> Conditions {
         conditions.set_unrenewed(&recorded_expiry(stored), facts.now);
     }
     match facts.progress {
-        Progress::Paused(hold) => conditions.set_held(hold),
+        Progress::Paused(hold) => hold.report(&mut conditions),
         Progress::Invalid(_, problems) => conditions.set_stalled(problems),
         Progress::Blocked(.., Blocked::Stalled(problems)) => conditions.set_stalled(problems),
         Progress::Blocked(.., Blocked::Awaiting(reason, text)) => {

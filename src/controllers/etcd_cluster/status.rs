@@ -149,7 +149,7 @@ pub fn paused(
     if owner(cluster).is_none() {
         conditions.extend(standalone::unknown(cluster));
     }
-    conditions.set_held(hold);
+    hold.report(&mut conditions);
     conditions.set_ready(&[]);
     with_conditions(cluster, conditions, now)
 }

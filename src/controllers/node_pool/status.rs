@@ -122,7 +122,7 @@ fn conditions(
     conditions.set(PAUSED, false, Reason::NotPaused, "");
     conditions.set(STALLED, false, Reason::NotStalled, "");
     match progress {
-        Progress::Paused(hold) => conditions.set_held(hold),
+        Progress::Paused(hold) => hold.report(&mut conditions),
         Progress::Blocked(Blocked::Stalled(problems)) => conditions.set_stalled(problems),
         Progress::Blocked(Blocked::Awaiting(reason, text)) => {
             conditions.set_awaiting(*reason, text);

@@ -162,7 +162,7 @@ fn a_cluster_whose_machines_are_off_moves_there_and_back_however_often_the_comma
                 .stdout(Stdio::null())
                 .stderr(Stdio::null())
                 .spawn()?;
-            tokio::time::sleep(Duration::from_millis(60 * round)).await;
+            tokio::time::sleep(Duration::from_millis(10 * round * round)).await;
             if child.try_wait()?.is_some() {
                 break;
             }

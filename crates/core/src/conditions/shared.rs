@@ -9,7 +9,6 @@ use super::{
     STALLED, State, UP_TO_DATE,
 };
 use crate::domain::{CERTIFICATES_PATH, Problem, ProblemReason, untrusted};
-use crate::objects::hold::Hold;
 
 /// Certificates that expire within this time are reported.
 const EXPIRY_NOTICE: SignedDuration = SignedDuration::from_hours(30 * 24);
@@ -95,13 +94,7 @@ impl Conditions {
 
     /// Sets `Paused`, and that the operator does nothing meanwhile.
     pub fn set_paused(&mut self) {
-        self.set_held(&Hold::Paused);
-    }
-
-    /// The same for any hold.
-    #[doc(hidden)]
-    pub fn set_held(&mut self, hold: &Hold) {
-        self.set(PAUSED, true, hold.reason(), hold.message());
+        self.set(PAUSED, true, Reason::Paused, "spec.paused is set");
         self.set(RECONCILING, false, Reason::Paused, "");
     }
 

@@ -7,7 +7,7 @@ use kube::ResourceExt;
 
 use super::names::{ANNOTATION_ACCEPT_CLUSTER, ANNOTATION_MOVED_TO, ANNOTATION_MOVING};
 use crate::bounds::Bound;
-use crate::conditions::Reason;
+use crate::conditions::{Conditions, PAUSED, Reason};
 use crate::domain::{ClusterId, untrusted};
 
 /// A reason to write nothing but the status.
@@ -35,6 +35,12 @@ impl Hold {
         let moved = annotations.get(ANNOTATION_MOVED_TO);
         let moved = moved.map(|seed| Self::Moved(untrusted(seed, Bound::RowMessage.limit())));
         (annotations.get(ANNOTATION_MOVING).map(|_| Self::Moving)).or(moved)
+    }
+
+    /// Sets `Paused`, and that the operator does nothing meanwhile.
+    pub fn report(&self, conditions: &mut Conditions) {
+        conditions.set_paused();
+        conditions.set(PAUSED, true, self.reason(), self.message());
     }
 
     /// The reason of condition `Paused`.

@@ -1,9 +1,7 @@
 //! A capsule: all that a seed knows of one cluster, and that nothing else can bring back. Backups and `seedbed move` store it.
 //!
 //! It is stored data, so every later release has to read it: add only optional fields. Tokens and user data are left out,
-//! because they are made again. `gather` reads it from a seed; the rest is pure.
-
-mod gather;
+//! because they are made again. Pure: `controllers::capsule` reads one from a seed.
 
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;

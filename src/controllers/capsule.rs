@@ -11,9 +11,9 @@ use kube::api::ListParams;
 use kube::{Api, Client, Resource, ResourceExt};
 use serde::Serialize;
 
-use super::{Capsule, CapsuleError, Owner};
 use crate::backup::SECRET_KEYS;
 use crate::bounds::Bound;
+use crate::capsule::{Capsule, CapsuleError, Owner};
 use crate::controllers::etcd_cluster::ledger_text;
 use crate::controllers::references::contents_of;
 use crate::crd::{ControlPlane, EtcdCluster, NodePool};
