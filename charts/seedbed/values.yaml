@@ -41,6 +41,17 @@ apiServer:
   host: ""
   port: 6443
 
+backup:
+  volume:
+    # A PersistentVolumeClaim in the namespace of the release, for objects with spec.backup.volume. Every replica mounts it, so it
+    # has to be ReadWriteMany unless there is one replica. Empty: none.
+    claimName: ""
+    # The group that may write to it. Set it to null where the cluster chooses one, as OpenShift does.
+    fsGroup: 65532
+  # Namespaces whose objects may leave out spec.backup.s3.credentialsSecretName, and use the role of the operator's service
+  # account or Node. They can then send that role's session token to a server of their choice.
+  ambientCredentialNamespaces: []
+
 crds:
   # Install the CustomResourceDefinitions with the release, and upgrade them with it. If a cluster has
   # several releases, only one can install them: that of the latest version. With --take-ownership,

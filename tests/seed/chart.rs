@@ -64,6 +64,40 @@ fn template(extra: &[&str]) -> Result<Vec<Value>> {
         .collect())
 }
 
+#[test]
+fn the_operator_has_a_volume_and_lends_its_credentials_only_if_the_values_say_so() -> Result<()> {
+    let pod = |extra: &[&str]| -> Result<Value> {
+        let found = render(extra)?
+            .into_iter()
+            .find(|object| object["kind"] == "Deployment");
+        Ok(found.context("no Deployment")?["spec"]["template"]["spec"].take())
+    };
+    ensure!(!pod(&[])?.to_string().to_lowercase().contains("backup"));
+    let pod = pod(&[
+        "--set",
+        "backup.volume.claimName=store,backup.ambientCredentialNamespaces={a,b}",
+    ])?;
+    let container = &pod["containers"][0];
+    let variable = |name: &str| {
+        let mut all = container["env"].as_array()?.iter();
+        Some(&all.find(|variable| variable["name"] == name)?["value"])
+    };
+    assert_eq!(
+        variable("SEEDBED_BACKUP_VOLUME"),
+        Some(&container["volumeMounts"][0]["mountPath"])
+    );
+    assert_eq!(
+        variable("SEEDBED_BACKUP_AMBIENT_NAMESPACES"),
+        Some(&"a,b".into())
+    );
+    assert_eq!(
+        pod["volumes"][0]["persistentVolumeClaim"]["claimName"],
+        "store"
+    );
+    assert_eq!(pod["securityContext"]["fsGroup"], 65532);
+    Ok(())
+}
+
 /// `seedbed up` has no Helm, so it carries what Helm renders. `UPDATE=1` writes that file.
 #[test]
 fn up_installs_what_the_chart_renders() -> Result<()> {

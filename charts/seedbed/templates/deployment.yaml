@@ -1,3 +1,4 @@
+{{- $volume := (.Values.backup).volume | default dict -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -38,6 +39,10 @@ spec:
       # The user is that of the image, or one that the cluster chooses: OpenShift refuses pods that name another.
       securityContext:
         runAsNonRoot: true
+        {{- if and $volume.claimName $volume.fsGroup }}
+        fsGroup: {{ $volume.fsGroup | int }}
+        fsGroupChangePolicy: OnRootMismatch
+        {{- end }}
         seccompProfile:
           type: RuntimeDefault
       containers:
@@ -70,6 +75,16 @@ spec:
             - name: KUBERNETES_SERVICE_PORT
               value: {{ .Values.apiServer.port | default 6443 | quote }}
             {{- end }}
+            {{- with (.Values.backup).ambientCredentialNamespaces }}
+            - name: SEEDBED_BACKUP_AMBIENT_NAMESPACES
+              value: {{ join "," . | quote }}
+            {{- end }}
+          {{- if $volume.claimName }}
+            - name: SEEDBED_BACKUP_VOLUME
+              value: /backups
+          volumeMounts:
+            - {name: backups, mountPath: /backups}
+          {{- end }}
           ports:
             - name: health
               containerPort: {{ .Values.healthPort }}
@@ -89,6 +104,11 @@ spec:
             readOnlyRootFilesystem: true
             capabilities:
               drop: [ALL]
+      {{- with $volume.claimName }}
+      volumes:
+        - name: backups
+          persistentVolumeClaim: {claimName: {{ . | quote }}}
+      {{- end }}
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets:
         {{- toYaml . | nindent 8 }}
