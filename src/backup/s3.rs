@@ -284,7 +284,7 @@ fn refused(refusal: &Refusal, bucket: &Bucket) -> String {
         ("NoSuchBucket" | "InvalidBucketName", _) => {
             format!("{server} has no bucket {name}; create it, or correct {field}.bucket")
         }
-        ("InvalidAccessKeyId", _) => {
+        ("InvalidAccessKeyId" | "XAdminUserNotFound", _) => {
             format!("{server} does not know the access key; correct {KEY_ID} in {holder}")
         }
         ("SignatureDoesNotMatch", _) => {

@@ -1,5 +1,7 @@
 //! The real client: one connection per member, kept until the credentials change.
 
+mod maintenance;
+
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::io::ErrorKind;
 use std::sync::{Mutex, PoisonError};
@@ -19,7 +21,7 @@ use super::channel::BoundedChannel;
 use super::credentials::{CONNECT_TIMEOUT, EtcdCredentials};
 use super::error::EtcdError;
 use super::snapshot::{Verified, Verifier};
-use super::{access, maintenance, metrics};
+use super::{access, metrics};
 use crate::bounds::Bound;
 use crate::domain::{Access, AccessCall, AccessQuestion, ClusterId, MemberId, untrusted};
 use crate::membership::{Answer, ListedMember};
@@ -37,14 +39,14 @@ const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// Deadline for reading all users and roles: one call each, a few hundred at most.
 const ACCESS_TIMEOUT: Duration = Duration::from_secs(15);
 /// Longest wait for the next part of a snapshot.
-pub(super) const SNAPSHOT_IDLE: Duration = Duration::from_secs(30);
+const SNAPSHOT_IDLE: Duration = Duration::from_secs(30);
 /// Deadline of a whole snapshot. It has to fit into a reconcile, which takes a minute at most.
 const SNAPSHOT_TIMEOUT: Duration = Bound::SnapshotMilliseconds.time();
 
 /// The clients of one cluster's members.
 pub struct EtcdClients {
     credentials: EtcdCredentials,
-    pub(super) may_change: Fence,
+    may_change: Fence,
     clients: Mutex<HashMap<MemberEndpoint, Client>>,
     /// Members that did not respond to the last connection attempt.
     silent: Mutex<HashSet<MemberEndpoint>>,
@@ -66,7 +68,7 @@ impl EtcdClients {
         &self.credentials.certificate_pem
     }
 
-    pub(super) async fn client(&self, member: &MemberEndpoint) -> Result<Client, EtcdError> {
+    async fn client(&self, member: &MemberEndpoint) -> Result<Client, EtcdError> {
         let existing = self.lock().get(member).cloned();
         if let Some(client) = existing {
             return Ok(client);
@@ -77,7 +79,7 @@ impl EtcdClients {
     }
 
     /// A new connection, on which the answer to each call has to begin within `deadline`.
-    pub(super) async fn connect(
+    async fn connect(
         &self,
         member: &MemberEndpoint,
         deadline: Duration,
@@ -266,7 +268,7 @@ async fn answers(member: &MemberEndpoint, limit: Duration) -> Result<(), EtcdErr
     }
 }
 
-pub(super) fn timeout(member: &MemberEndpoint, after: Duration) -> EtcdError {
+fn timeout(member: &MemberEndpoint, after: Duration) -> EtcdError {
     EtcdError::Timeout {
         endpoint: member.client_url.clone(),
         seconds: after.as_secs(),

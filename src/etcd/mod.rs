@@ -10,7 +10,6 @@ mod channel;
 pub(crate) mod client;
 mod credentials;
 mod error;
-mod maintenance;
 mod metrics;
 mod snapshot;
 

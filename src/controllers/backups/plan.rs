@@ -415,3 +415,6 @@ pub fn in_words(bytes: u64) -> String {
     let tenths = bytes.saturating_mul(10) >> shift;
     format!("{}.{} {unit}", tenths / 10, tenths % 10)
 }
+
+#[cfg(test)]
+mod tests;

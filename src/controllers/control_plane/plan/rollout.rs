@@ -18,7 +18,7 @@ use crate::machine::Wanted;
 use crate::objects::marks::Mark;
 use crate::resolve::control_plane::Resolved;
 use crate::rollout::group::{GroupMachine, MachineGroup, MemberState, Seed};
-use crate::rollout::{Facts, newest_shown, unsettled_etcd};
+use crate::rollout::{Facts, Upgrade, newest_shown, unsettled_etcd};
 
 /// When each stored certificate expires, and what agents should find.
 type Configs<'a> = (
@@ -111,13 +111,9 @@ pub fn policy(
     });
     let oldest = running_version(object, spec, live);
     let mut upgrade = upgrade(resolved, etcd, oldest, live, busy);
-    let published = &resolved.versions.now;
-    if let Some(upgrade) = upgrade.as_mut().filter(|one| one.next != *published)
-        && object.spec.backup.is_some()
-        && let Some(why) = awaited(object, etcd, &format!("v1.{}", published.version.minor + 1))
-    {
-        (upgrade.next, upgrade.held) = (published.clone(), Some(why.into()));
-    }
+    let backing_up = upgrade
+        .as_mut()
+        .and_then(|upgrade| await_backup(upgrade, object, resolved, etcd));
     let facts = Facts {
         // Without an API server, images cannot be pulled ahead. The kubelet pulls them when it starts the pods.
         images: live.images.clone().filter(|_| !is_down),
@@ -126,6 +122,7 @@ pub fn policy(
             resolved.versions.wanted.to_string(),
         ),
         upgrade,
+        unsettled: facts.unsettled.clone().or(backing_up),
         now: steady,
         ..facts
     };
@@ -133,6 +130,23 @@ pub fn policy(
         facts,
         has_leftover: seed.has_leftover(),
     }
+}
+
+/// Holds back the next step of an upgrade until it has had its backup. Returns why, unless it takes a person to end that wait.
+fn await_backup(
+    upgrade: &mut Upgrade,
+    object: &crd::ControlPlane,
+    resolved: &Resolved,
+    etcd: Option<&EtcdCluster>,
+) -> Option<String> {
+    let published = &resolved.versions.now;
+    if object.spec.backup.is_none() || upgrade.next == *published {
+        return None;
+    }
+    let why = awaited(object, etcd, &format!("v1.{}", published.version.minor + 1))?;
+    (upgrade.next, upgrade.held) = (published.clone(), Some(why.clone().into()));
+    let row = etcd.and_then(|etcd| etcd.status.as_ref()?.backup.as_ref());
+    row.is_none_or(|row| row.failure.is_none()).then_some(why)
 }
 
 #[cfg(test)]

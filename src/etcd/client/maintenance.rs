@@ -6,9 +6,9 @@ use bytes::Bytes;
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client, CompactionOptions};
 use futures::stream::{self, Stream, TryStreamExt};
 
-use super::api::{MemberEndpoint, Space};
-use super::client::{EtcdClients, SNAPSHOT_IDLE, timeout};
-use super::error::EtcdError;
+use super::{EtcdClients, SNAPSHOT_IDLE, timeout};
+use crate::etcd::api::{MemberEndpoint, Space};
+use crate::etcd::error::EtcdError;
 
 /// Deadline of a compaction or a defragmentation. 8 GiB take less than a minute on a good disk.
 const REWRITE_TIMEOUT: Duration = Duration::from_secs(480);
