@@ -190,7 +190,7 @@ const FAULTS: &[Fault] = &[
     Fault {
         number: "F35",
         done: "The alarm NOSPACE is raised through the API of etcd",
-        expected: "No machine begins, and the message says what to do",
+        expected: "The operator finds room below the quota, and disarms the alarm",
         play: members::database_is_full,
     },
     Fault {

@@ -10,6 +10,8 @@ mod addons;
 mod agent_report;
 #[path = "../../fuzz/targets/agent_requests.rs"]
 mod agent_requests;
+#[path = "../../fuzz/targets/backup_manifests.rs"]
+mod backup_manifests;
 #[path = "../../fuzz/targets/capsule.rs"]
 mod capsule;
 #[path = "../../fuzz/targets/keys.rs"]
@@ -43,10 +45,11 @@ mod values;
 
 type Target = (&'static str, fn(&[u8]));
 
-const TARGETS: [Target; 16] = [
+const TARGETS: [Target; 17] = [
     ("addons", addons::run),
     ("agent_report", agent_report::run),
     ("agent_requests", agent_requests::run),
+    ("backup_manifests", backup_manifests::run),
     ("capsule", capsule::run),
     ("keys", keys::run),
     ("kubeadm_configs", kubeadm_configs::run),
@@ -117,7 +120,8 @@ macro_rules! replays {
 }
 
 replays! {
-    addons agent_report agent_requests capsule keys kubeadm_configs kubeconfigs ledger machine members nodes objects patches
+    addons agent_report agent_requests backup_manifests
+    capsule keys kubeadm_configs kubeconfigs ledger machine members nodes objects patches
     requests signed values
 }
 

@@ -31,6 +31,7 @@ mod seed_stage;
 #[path = "../support/user_data.rs"]
 mod user_data;
 
+mod backups;
 mod chart;
 mod crd_admission;
 mod diff_cli;

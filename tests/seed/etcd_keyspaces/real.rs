@@ -99,11 +99,20 @@ impl Machine {
                 "=/var/lib/etcd",
                 &format!("={}/var/lib/etcd", folder.display()),
             )
+            // Members share the network namespace.
+            .replace(
+                "//127.0.0.1:23",
+                &format!("//{}:23", address.replacen("198", "127", 1)),
+            )
         };
         let mut arguments: Vec<String> = command.context("no command")?.iter().map(here).collect();
         ensure!(arguments.remove(0) == component);
         let what = match component {
-            "etcd" => Component::Etcd36,
+            "etcd" => {
+                // In one network namespace, a connection comes from the address that it goes to.
+                arguments.push("--peer-skip-client-san-verification".to_owned());
+                Component::Etcd36
+            }
             _ => {
                 // API servers share the network namespace, so each one binds only its own address.
                 arguments.push(format!("--bind-address={address}"));

@@ -52,10 +52,11 @@ impl S3 {
         let [key_id, key] = [(); 2].map(|()| format!("{:032x}", rand::random::<u128>()));
         let mut server = Command::new(build::program(Component::S3, "versitygw")?);
         server
-            .current_dir(&home)
             .envs([("ROOT_ACCESS_KEY", &key_id), ("ROOT_SECRET_KEY", &key)])
             .args(["--port", &address.to_string()])
-            .args(["--cert", "tls.crt", "--key", "tls.key", "posix"])
+            .args(["--cert".into(), home.join("tls.crt")])
+            .args(["--key".into(), home.join("tls.key")])
+            .arg("posix")
             .arg(home.join("buckets"));
         let how = Spawn {
             netns: netns.map(str::to_owned),

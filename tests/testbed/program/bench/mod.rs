@@ -14,6 +14,7 @@
 //! - `etcd_scale`: many etcd clusters
 //! - `planner`, `plan`: one decision about etcd's members, and one about running machines
 //! - `rollout`: a change of running machines while clients use the cluster
+//! - `backup`: a backup to S3, compared with stock tools
 //! - `upgrade`: the next minor release, compared with kubeadm; a `testbed::mirror` has the kubelet
 //!
 //! `operator` and `seed` read figures, `milestones` finds out when a control plane is complete, `trio` has three machines,
@@ -21,6 +22,7 @@
 //!
 //! To add a benchmark, add a variant of [`Benchmark`] and a file.
 
+mod backup;
 mod bring_up;
 mod etcd_double;
 mod etcd_scale;
@@ -83,6 +85,8 @@ pub enum Benchmark {
     Rollout,
     /// Upgrading Kubernetes to the next minor release, compared with the real kubeadm.
     Upgrade,
+    /// A backup of 100 MiB and of 1 GiB to S3, compared with etcdctl, zstd, age and curl.
+    Backup,
     /// Size of the program, and time to issue the certificates of a control plane.
     Footprint,
     /// Rendering the user data of three machines, compared with `kubeadm init --dry-run`.
@@ -175,6 +179,9 @@ fn measure(arguments: &Arguments, report: &mut Report) -> Result<()> {
     }
     if arguments.includes(Benchmark::Servers) {
         servers::measure(report)?;
+    }
+    if arguments.includes(Benchmark::Backup) {
+        on_a_stage(|stage| backup::measure(stage, report))?;
     }
     if arguments.includes(Benchmark::Rollout) {
         on_a_stage(|stage| rollout::measure(stage, report))?;
