@@ -36,6 +36,7 @@ const FILES: &str = "Manifest whose objects replace the saved ones. The state di
 ///
 /// The current kubeconfig names the seed that has the cluster; with --from-directory or --from-backup, the one that gets it.
 #[derive(Args)]
+#[command(override_usage = "seedbed move [OPTIONS] <NAME> <--to-* or --from-*>")]
 #[command(group(ArgGroup::new("way").required(true)))]
 #[command(group(ArgGroup::new("from").args(["from_directory", "from_backup"])))]
 #[command(mut_arg("files", |files| files.requires("from").help(FILES)))]

@@ -392,6 +392,8 @@ fn a_cluster_that_manages_itself_is_taken_over_while_it_is_down_and_given_back()
         let inner = inner_operator(&inside, &own, &ca)?;
         user.runs("move prod -n clusters --to-kubeconfig prod")?;
         founder.stop().await?;
+        let follow = json!({"spec": {"agent": {"image": null}}});
+        inside.patch::<ControlPlane>("prod", &follow).await?;
         let manages_itself = async || {
             until("the cluster to manage itself", async || {
                 let object = stored(&inside, "prod").await?;
