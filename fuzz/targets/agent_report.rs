@@ -1,11 +1,17 @@
 //! Reports of agents. Whoever controls a machine controls its report.
 
 use seedbed::machine::host::{HostChange, HostReport};
+use seedbed::machine::restore::RestoreReport;
 use seedbed::machine::{Impact, MachineReport, WantedFile};
 
 pub fn run(data: &[u8]) {
     let is_plain = |text: &str| text.chars().count() < 1_024 && !text.chars().any(char::is_control);
     let _ = HostReport::from_json(&String::from_utf8_lossy(data));
+    if let Ok(report) = RestoreReport::from_json(&String::from_utf8_lossy(data), "") {
+        let unusable = report.inspected.and_then(Result::err);
+        let texts = [report.member, report.failed, unusable];
+        assert!(texts.iter().flatten().all(|text| is_plain(text)));
+    }
     if let Err(error) = HostChange::from_json(data) {
         assert!(is_plain(&error), "{error}");
     }

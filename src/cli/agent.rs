@@ -1,5 +1,4 @@
-//! `seedbed agent`, which the agent's static pod runs, and `seedbed restart-kubelet` and `seedbed virtual-ip`, which the agent has
-//! systemd run.
+//! `seedbed agent`, which the agent's static pod runs, and the commands that the agent has systemd run.
 
 use std::error::Error;
 
@@ -24,6 +23,12 @@ pub(super) fn restart_kubelet(settings: &Settings) -> Result<(), Box<dyn Error>>
     telemetry::init(LogFormat::Text, "info")?;
     executor()?.block_on(agent::restart_kubelet(settings));
     Ok(())
+}
+
+/// Carries out the task of a restore that the agent has recorded.
+pub(super) fn restore_etcd(settings: &Settings) -> Result<(), Box<dyn Error>> {
+    telemetry::init(LogFormat::Text, "info")?;
+    Ok(agent::restore_etcd(settings)?)
 }
 
 /// Competes for the shared address until a signal comes.

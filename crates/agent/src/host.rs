@@ -49,22 +49,30 @@ const TIMED_OUT: i32 = 124;
 pub(super) fn call(settings: &Settings) -> Result<bool, ChangeError> {
     let journal = Journal::read(&settings.state, &[]);
     let waits = journal.waits_for_host();
-    if waits && !settings.state.join(SCRIPT).exists() {
-        install(settings, &env::current_exe()?)?;
+    if waits {
+        summon(settings, "restart-kubelet")?;
     }
     Ok(waits)
 }
 
+/// Has systemd run a `command` of this program, unless something else waits for it.
+pub(super) fn summon(settings: &Settings, command: &str) -> io::Result<()> {
+    match settings.state.join(SCRIPT).exists() {
+        true => Ok(()),
+        false => install(settings, &env::current_exe()?, command),
+    }
+}
+
 /// Installs the program for systemd, or leaves nothing behind: a partial copy could fill the disk of the journal and of etcd.
-fn install(settings: &Settings, program: &Path) -> io::Result<()> {
-    let left = leave(settings, program);
+fn install(settings: &Settings, program: &Path, command: &str) -> io::Result<()> {
+    let left = leave(settings, program, command);
     if left.is_err() {
         dismiss(settings)?;
     }
     left
 }
 
-fn leave(settings: &Settings, program: &Path) -> io::Result<()> {
+fn leave(settings: &Settings, program: &Path, command: &str) -> io::Result<()> {
     let [script, copy] = [SCRIPT, PROGRAM].map(|name| settings.state.join(name));
     disk::stage_with(&copy, 0o700, |file| {
         io::copy(&mut File::open(program)?, file).map(drop)
@@ -72,7 +80,7 @@ fn leave(settings: &Settings, program: &Path) -> io::Result<()> {
     disk::put(&copy)?;
     let words = [
         copy.display().to_string(),
-        "restart-kubelet".to_owned(),
+        command.to_owned(),
         format!("--machine={}", settings.machine),
         format!("--listen={}", settings.listen),
         format!("--certificates-dir={}", settings.certificates_dir),
@@ -298,7 +306,7 @@ mod tests {
             state: folder.path().join("state"),
         };
         fs::create_dir(&settings.state).unwrap();
-        install(&settings, &program).unwrap();
+        install(&settings, &program, "restart-kubelet").unwrap();
         (folder, settings)
     }
 
@@ -380,7 +388,8 @@ mod tests {
             let (folder, settings) = installed();
             dismiss(&settings).unwrap();
             comes_after(Some(steps), Trouble::FullDisk);
-            let is_left = install(&settings, &folder.path().join("program")).is_ok();
+            let is_left =
+                install(&settings, &folder.path().join("program"), "restart-kubelet").is_ok();
             comes_after(None, Trouble::FullDisk);
             let left = fs::read_dir(&settings.state).unwrap().count();
             assert_eq!(left, 2 * usize::from(is_left), "{steps}");

@@ -8,7 +8,7 @@
 //! static pods (`static_pods`) and notices a kubelet that does not start (`crash_loop`). `update` replaces the agent itself.
 //!
 //! That process also writes the files that may be anywhere (`host_files`), and reboots (`reboot`). `rejoin` starts a new etcd
-//! member on an old disk, `last_line` says why something has ended, and `virtual_ip` starts the process for a shared address.
+//! member on an old disk, `restore` founds etcd anew, `last_line` says why something has ended, and `virtual_ip` starts the process for a shared address.
 //!
 //! The agent never reveals the content of a file, writes only files of the machine config, and connects to nothing but
 //! the static pods of its machine. A new verb gets its route here, a file of its own, and its type in `machine`, which the
@@ -44,6 +44,7 @@ mod reboot;
 mod rejoin;
 mod report;
 mod restart;
+mod restore;
 mod static_pods;
 mod steps;
 mod tls;
@@ -57,10 +58,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Bytes;
-use axum::extract::{DefaultBodyLimit, RawQuery, State};
+use axum::extract::{DefaultBodyLimit, Path, RawQuery, State};
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
-use axum::routing::{get, post};
+use axum::routing::{get, post, put};
 use axum::{BoxError, Router};
 use clap::Args;
 // The agent takes a machine as `machine` describes it, and knows nothing of how its files were rendered.
@@ -81,6 +82,7 @@ pub use self::update::{rolled_back, untried};
 use crate::bounds::Bound;
 use crate::clock::Clock;
 use crate::machine::host::{HostChange, HostReport};
+use crate::machine::restore::ROUTE as RESTORE;
 use crate::machine::{AGENT_FOLDER, AGENT_STATE_FOLDER, Change, MIN_FREE_SPACE, MachineReport};
 
 /// Pause before a change that the file system has stopped is tried again.
@@ -194,6 +196,15 @@ pub async fn restart_kubelet(settings: &Settings) {
     Agent::new(settings).restart(true).await;
 }
 
+/// Carries out the task of a restore that the agent has noted. Runs on the host, not in a pod.
+///
+/// # Errors
+/// The result cannot be noted.
+#[doc(hidden)]
+pub fn restore_etcd(settings: &Settings) -> io::Result<()> {
+    restore::carry_out(settings)
+}
+
 /// Runs `work` while no other process reads or changes the files.
 fn alone<T, E: Into<ChangeError>>(
     settings: &Settings,
@@ -287,6 +298,11 @@ pub fn routes(agent: Arc<Agent>) -> Router {
         .route("/v1/changes", post(post_change))
         .route("/v1/confirmations", post(post_confirmation))
         .route("/v1/rejoin", post(post_rejoin))
+        .route(RESTORE, get(get_restore).post(post_restore))
+        .route(
+            &format!("{RESTORE}/{{restore}}/{{offset}}"),
+            put(put_snapshot),
+        )
         .layer(DefaultBodyLimit::max(Bound::ChangeBytes.limit()))
         .route(
             "/v1/host-changes",
@@ -395,6 +411,32 @@ async fn post_confirmation(State(agent): State<Arc<Agent>>, body: Bytes) -> Resp
         changes::confirm(settings, told)
     })
     .await
+}
+
+async fn get_restore(State(agent): State<Arc<Agent>>) -> Result<String, (StatusCode, String)> {
+    let report = agent.work(restore::report).await;
+    let report = report.map_err(|error| refused(&error))?;
+    let text = serde_json::to_string(&report);
+    text.map_err(|error| (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))
+}
+
+async fn post_restore(State(agent): State<Arc<Agent>>, body: Bytes) -> Response {
+    take(agent, move |settings, _| {
+        let order = serde_json::from_slice(&body);
+        let order = order.map_err(|error| ChangeError::Unreadable(error.to_string()))?;
+        restore::take(settings, order)
+    })
+    .await
+}
+
+async fn put_snapshot(
+    State(agent): State<Arc<Agent>>,
+    Path((restore, offset)): Path<(String, u64)>,
+    body: Bytes,
+) -> Response {
+    let received = agent.work(move |settings| restore::receive(settings, &restore, offset, &body));
+    received.await.map_err(|error| refused(&error))?;
+    Ok(StatusCode::NO_CONTENT)
 }
 
 type Response = Result<StatusCode, (StatusCode, String)>;

@@ -20,6 +20,13 @@ fn member(guard: &[u8]) -> Option<&str> {
     words.find(|word| word.starts_with("id="))
 }
 
+/// Name of the member that this machine has.
+pub(super) fn own_member() -> Option<String> {
+    let guard = fs::read(disk::place(Path::new(ETCD_GUARD))).ok()?;
+    let (name, _token) = member(&guard)?.strip_prefix("id=")?.split_once('@')?;
+    Some(name.trim_start_matches('\'').to_owned())
+}
+
 /// Takes the guard and the manifest of a new member. Does nothing if the machine has them.
 pub(super) fn rejoin(settings: &Settings, change: &Change) -> Result<(), ChangeError> {
     if change.machine != settings.machine {

@@ -19,26 +19,44 @@ const PAUSE: Duration = Duration::from_millis(250);
 /// Checks before these are killed: 30 seconds, as with a kubelet.
 const LOOKS: u32 = 120;
 
+const GENTLY: &[Signal] = &[Signal::TERM, Signal::KILL];
+
 /// Ends all static pods.
 ///
 /// # Errors
 /// Some keep running.
 pub(super) fn end() -> Result<(), String> {
-    end_all(|| processes(Path::new(CGROUPS)))
+    end_all(GENTLY, || processes(Path::new(CGROUPS)))
 }
 
 /// Ends the process of etcd, which the kubelet then starts again.
 pub(super) fn end_etcd() -> Result<(), String> {
-    let is_etcd = |process: &i32| {
-        let name = fs::read_to_string(format!("/proc/{process}/comm"));
-        name.is_ok_and(|name| name.trim_end() == "etcd")
-    };
-    let old = processes(Path::new(CGROUPS));
-    end_all(|| old.iter().copied().filter(is_etcd).collect())
+    end_named(GENTLY, &["etcd"])
 }
 
-fn end_all(left: impl Fn() -> BTreeSet<i32>) -> Result<(), String> {
-    for signal in [Signal::TERM, Signal::KILL] {
+/// Kills etcd and what has cached its data. Without etcd, an API server would take half a minute to end.
+pub(super) fn kill_control_plane() -> Result<(), String> {
+    // Linux keeps 15 characters of a name.
+    let names = [
+        "etcd",
+        "kube-apiserver",
+        "kube-controller",
+        "kube-scheduler",
+    ];
+    end_named(&[Signal::KILL], &names)
+}
+
+fn end_named(signals: &[Signal], names: &[&str]) -> Result<(), String> {
+    let is_named = |process: &i32| {
+        let name = fs::read_to_string(format!("/proc/{process}/comm"));
+        name.is_ok_and(|name| names.contains(&name.trim_end()))
+    };
+    let old = processes(Path::new(CGROUPS));
+    end_all(signals, || old.iter().copied().filter(is_named).collect())
+}
+
+fn end_all(signals: &[Signal], left: impl Fn() -> BTreeSet<i32>) -> Result<(), String> {
+    for signal in signals.iter().copied() {
         for process in left().into_iter().filter_map(Pid::from_raw) {
             // It may have ended meanwhile.
             let _ = kill_process(process, signal);
@@ -128,7 +146,7 @@ mod tests {
             let process = i32::try_from(running.id()).unwrap();
             (!has_ended).then_some(process).into_iter().collect()
         };
-        assert_eq!(end_all(left), Ok(()));
+        assert_eq!(end_all(GENTLY, left), Ok(()));
         let status = child.borrow_mut().wait().unwrap();
         assert_eq!(status.signal(), Some(15));
     }

@@ -25,6 +25,8 @@ mod overwrites;
 mod pod;
 mod readers;
 mod report;
+#[doc(hidden)]
+pub mod restore;
 mod revision;
 mod running;
 mod steps;
