@@ -25,6 +25,8 @@ use self::text::{NO_WAY_BACK, View, exit_code, text};
 use super::seed::{self, Owner};
 use super::{diff, manifest};
 use crate::crd::NodePool;
+use crate::domain::show;
+use crate::objects::kept::Keyed;
 use crate::resolve::control_plane::Resolved;
 use crate::runtime::clock::Clock;
 use crate::versions::{KUBELETS_BEHIND, images};
@@ -89,9 +91,11 @@ async fn of_manifest(args: &Plan, out: &mut impl Write) -> Result<ExitCode, Box<
     let mut control_planes = new.control_planes.iter();
     let mut etcd_clusters = new.etcd_clusters.iter();
     if let Some(object) = control_planes.find(|object| object.name_any() == *name) {
+        check_immutable(object, &old.control_planes)?;
         views.push(serving::control_plane(object, &old, &new, now)?);
         later = releases(&resolved(object, &new)?);
     } else if let Some(object) = etcd_clusters.find(|object| object.name_any() == *name) {
+        check_immutable(object, &old.etcd_clusters)?;
         views.push(serving::etcd_cluster(object, &old, &new, now)?);
     }
     let mut pools = new.node_pools.iter();
@@ -106,6 +110,20 @@ async fn of_manifest(args: &Plan, out: &mut impl Write) -> Result<ExitCode, Box<
     let text: String = views.iter().map(text).chain([later]).collect();
     out.write_all(super::printable(&text).as_bytes())?;
     Ok(ExitCode::from(code))
+}
+
+/// A change that the API server refuses has no plan.
+fn check_immutable<K: Keyed>(new: &K, stored: &[K]) -> Result<(), String> {
+    let old = stored.iter().find(|old| old.name_any() == new.name_any());
+    let before = old.map(Keyed::immutable).unwrap_or_default();
+    let changed = new.immutable().into_iter().find_map(|(path, value)| {
+        let had = before.get(&path).filter(|had| **had != value)?;
+        let (value, had) = (show(&value), show(had));
+        Some(format!(
+            "spec.{path} is {value}, but cannot change once the object exists; keep {had}"
+        ))
+    });
+    changed.map_or(Ok(()), Err)
 }
 
 /// The releases of an upgrade, which kubelets each one allows, and the images and kubelets that
@@ -147,6 +165,18 @@ mod tests {
     use crate::crd::ControlPlane;
     use crate::minimal;
     use crate::resolve::control_plane::{Inputs, resolve};
+
+    #[test]
+    fn a_change_that_the_api_server_refuses_has_no_plan() {
+        let with = |range: &str| -> ControlPlane {
+            minimal::three_machines(json!({"spec": {"network": {"serviceCIDRs": [range]}}}))
+        };
+        let stored = [minimal::three_machines(json!({}))];
+        assert_eq!(check_immutable(&with("10.96.0.0/12"), &stored), Ok(()));
+        assert_eq!(check_immutable(&with("10.112.0.0/12"), &[]), Ok(()));
+        let why = check_immutable(&with("10.112.0.0/12"), &stored).unwrap_err();
+        assert!(why.starts_with("spec.network.serviceCIDRs is "), "{why}");
+    }
 
     #[test]
     fn an_upgrade_is_told_with_its_releases_and_images() {
