@@ -138,7 +138,7 @@ async fn released(inventory: &Inventory, api: &Api<Secret>, host: &Host) -> Resu
     }
     say(
         name,
-        &format!("waiting for its release; seedbed status {object} says what that waits for"),
+        &format!("waiting for its release; seedbed explain {object} says what that waits for"),
     );
     for _ in 0..RELEASE_SECONDS {
         // The API may be away for a moment, if it is that of the same cluster.

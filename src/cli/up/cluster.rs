@@ -152,7 +152,8 @@ impl<'a> Cluster<'a> {
                 return Err(format!("{about} does not get further: {last}\n{again}"));
             }
             if waited > QUIET && !std::mem::replace(&mut is_said, true) {
-                say(about, &format!("waiting: {last}"));
+                let awaited = last.trim_start_matches("waiting for ");
+                say(about, &format!("waiting: {awaited}"));
             }
             sleep(PAUSE).await;
         }
