@@ -16,7 +16,8 @@ use crate::rollout::{self, Attempts, workers};
 
 /// An agent that is silent for this long is not just restarting, nor is its machine.
 const SILENCE: SignedDuration = SignedDuration::from_mins(10);
-const RELOADING: &str = "machines get new certificates or other files that need no restart";
+const RELOADING: &str =
+    "machines get a new agent, certificates or other files that need no restart";
 
 /// What the phase of a rollout does not tell.
 #[derive(Clone, Copy, Debug, Default)]
