@@ -26,15 +26,12 @@ use super::error::{Error, ErrorClass};
 use super::memory::{Known, Memories};
 use super::triggers::{self, Triggers, of_control_planes, of_etcd_clusters, of_node_pools};
 use super::watches::{changed, every, stored, watched};
-use super::{control_plane, etcd_cluster, node_pool, unreadable};
+use super::{control_plane, etcd_cluster, etcd_restore, node_pool, unreadable};
 use crate::bounds::Bound;
 use crate::controllers::fair_limit::{FairLimit, Permit, Priority, PriorityGate};
-use crate::crd::{ControlPlane, EtcdCluster, NodePool};
+use crate::crd::{ControlPlane, EtcdCluster, EtcdRestore, NodePool};
 use crate::kube_ext::guarded::{Guarded, within_budget};
 use crate::runtime::backoff::Backoff;
-
-/// Deadline of one reconcile.
-const DEADLINE: Duration = Bound::ReconcileMilliseconds.time();
 
 /// How long a controller pauses after polling its reconciles, per reconcile that runs or waits for its permit.
 const PAUSE_PER_RECONCILE: Duration = Duration::from_micros(50);
@@ -53,6 +50,8 @@ trait Reconciled:
 {
     /// Name of the kind, for logs and metrics.
     const KIND: &'static str;
+    /// Deadline of one reconcile.
+    const DEADLINE: Duration = Bound::ReconcileMilliseconds.time();
     /// What is remembered of an object between reconciles.
     type Memory: Default + Send + Sync;
 
@@ -98,6 +97,21 @@ impl Reconciled for EtcdCluster {
     }
 }
 
+impl Reconciled for EtcdRestore {
+    const KIND: &'static str = "EtcdRestore";
+    const DEADLINE: Duration = etcd_restore::DEADLINE;
+    // It has clients for etcd and for agents.
+    type Memory = etcd_cluster::memory::Memory;
+
+    async fn reconcile(
+        object: Arc<Self>,
+        permit: &mut Permit,
+        context: &ObjectContext<'_, Self::Memory>,
+    ) -> Result<Duration, Error> {
+        Box::pin(etcd_restore::reconcile(object, permit, context)).await
+    }
+}
+
 impl Reconciled for NodePool {
     const KIND: &'static str = "NodePool";
     type Memory = node_pool::memory::Memory;
@@ -133,6 +147,13 @@ pub async fn run(
         let (context, stop) = (&context, &shutdown);
         running.spawn(drive(of_control_planes, context, namespace, early(), stop));
         running.spawn(drive(of_etcd_clusters, context, namespace, early(), stop));
+        running.spawn(drive(
+            triggers::none::<EtcdRestore>,
+            context,
+            namespace,
+            early(),
+            stop,
+        ));
         let late = FairLimit::new(concurrency.div_ceil(4), Priority::Low(first.clone()));
         running.spawn(drive(of_node_pools, context, namespace, late, stop));
     }
@@ -302,7 +323,7 @@ async fn reconcile<K: Reconciled>(
     let memory = driver.memories.of(&uid);
     let object_context = ObjectContext::new(context, &*memory);
     let reconciled = Box::pin(K::reconcile(object, &mut permit, &object_context));
-    let result = tokio::time::timeout(DEADLINE, reconciled).await;
+    let result = tokio::time::timeout(K::DEADLINE, reconciled).await;
     context
         .metrics
         .reconciled(K::KIND, context.clock.monotonic().saturating_sub(began));
@@ -312,7 +333,7 @@ async fn reconcile<K: Reconciled>(
         forget(&uid, context, &driver.memories);
         return Ok(None);
     }
-    let wait = result.unwrap_or(Err(Error::Deadline(DEADLINE)))?;
+    let wait = result.unwrap_or(Err(Error::Deadline(K::DEADLINE)))?;
     driver.failures.reset(&own);
     Ok(Some(wait))
 }

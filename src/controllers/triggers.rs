@@ -28,6 +28,15 @@ pub type Trigger<K> = BoxStream<'static, watcher::Result<ReconcileRequest<Guarde
 /// Starts the watches on the objects that a kind depends on, in one namespace. The store has the objects of that kind.
 pub type Triggers<K> = fn(&Store<Guarded<K>>, &Arc<Context>, &str) -> Vec<Trigger<K>>;
 
+/// For a kind that polls what it depends on.
+pub fn none<K: Resource<DynamicType = ()> + Clone + 'static>(
+    _: &Store<Guarded<K>>,
+    _: &Arc<Context>,
+    _: &str,
+) -> Vec<Trigger<K>> {
+    Vec::new()
+}
+
 /// ControlPlanes depend on their EtcdCluster and their Secrets, and clean up after deleted NodePools.
 pub fn of_control_planes(
     store: &Store<Guarded<ControlPlane>>,

@@ -13,6 +13,7 @@ pub mod control_plane;
 pub mod control_plane_status;
 pub mod etcd_cluster;
 pub mod etcd_cluster_status;
+mod etcd_restore;
 pub mod etcd_source;
 mod free_form;
 mod kubelet;
@@ -33,6 +34,7 @@ pub use control_plane::*;
 pub use control_plane_status::*;
 pub use etcd_cluster::*;
 pub use etcd_cluster_status::*;
+pub use etcd_restore::*;
 pub use etcd_source::*;
 pub use free_form::FreeForm;
 pub use kubelet::{KubeletImage, KubeletSource, KubeletUrl, ManualKubelet, NodeKubelet};
@@ -51,10 +53,15 @@ pub const NOT_OBSERVED: i64 = -1;
 
 /// The CustomResourceDefinitions of all kinds, as they are installed.
 pub fn all_crds() -> Vec<CustomResourceDefinition> {
-    [ControlPlane::crd(), EtcdCluster::crd(), NodePool::crd()]
-        .iter()
-        .map(schema::finish)
-        .collect()
+    [
+        ControlPlane::crd(),
+        EtcdCluster::crd(),
+        NodePool::crd(),
+        EtcdRestore::crd(),
+    ]
+    .iter()
+    .map(schema::finish)
+    .collect()
 }
 
 #[cfg(test)]

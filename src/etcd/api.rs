@@ -104,6 +104,16 @@ pub trait EtcdApi: Send + Sync {
     fn disarm_no_space<'a>(&'a self, through: &'a MemberEndpoint) -> Asked<'a, ()> {
         unsupported(through)
     }
+
+    /// Disarms every alarm.
+    fn disarm_all<'a>(&'a self, through: &'a MemberEndpoint) -> Asked<'a, ()> {
+        unsupported(through)
+    }
+
+    /// Deletes the keys that begin with a prefix, in one call.
+    fn delete_prefix<'a>(&'a self, through: &'a MemberEndpoint, _prefix: &'a str) -> Asked<'a, ()> {
+        unsupported(through)
+    }
 }
 
 /// The answer of an implementation that lacks a call.

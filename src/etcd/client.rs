@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_client::{
-    Certificate, Client, ConnectOptions, GetOptions, Identity, MemberAddOptions, ResponseHeader,
-    TlsOptions,
+    AlarmType, Certificate, Client, ConnectOptions, DeleteOptions, GetOptions, Identity,
+    MemberAddOptions, ResponseHeader, TlsOptions,
 };
 use futures::stream::BoxStream;
 use tokio::net::TcpStream;
@@ -417,7 +417,21 @@ impl EtcdApi for EtcdClients {
 
     fn disarm_no_space<'a>(&'a self, through: &'a MemberEndpoint) -> Asked<'a, ()> {
         Box::pin(self.change(through, async |client| {
-            maintenance::disarm_no_space(client).await
+            maintenance::disarm(client, AlarmType::Nospace).await
+        }))
+    }
+
+    fn disarm_all<'a>(&'a self, through: &'a MemberEndpoint) -> Asked<'a, ()> {
+        Box::pin(self.change(through, async |client| {
+            maintenance::disarm(client, AlarmType::Corrupt).await?;
+            maintenance::disarm(client, AlarmType::Nospace).await
+        }))
+    }
+
+    fn delete_prefix<'a>(&'a self, through: &'a MemberEndpoint, prefix: &'a str) -> Asked<'a, ()> {
+        let all = Some(DeleteOptions::new().with_prefix());
+        Box::pin(self.change(through, async move |client| {
+            client.delete(prefix, all).await
         }))
     }
 }

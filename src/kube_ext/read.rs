@@ -40,6 +40,7 @@ impl Foreign for CertificateSigningRequest {}
 impl Foreign for ConfigMap {}
 impl Foreign for ControlPlane {}
 impl Foreign for EtcdCluster {}
+impl Foreign for crate::crd::EtcdRestore {}
 impl Foreign for Lease {}
 impl Foreign for NodePool {}
 impl Foreign for Pod {}

@@ -58,6 +58,8 @@ pub const PERMISSIONS: &[Permission] = &[
     watched(SEEDBED, "nodepools", &["get", "list", "watch", "patch"]),
     watched(SEEDBED, "nodepools/status", &["patch", "update"]),
     watched(SEEDBED, "nodepools/finalizers", &["update"]),
+    watched(SEEDBED, "etcdrestores", &["get", "list", "watch"]),
+    watched(SEEDBED, "etcdrestores/status", &["patch", "update"]),
     // Garbage collection deletes Secrets with their owner. `delete` is for machine configs of workers that leave a pool.
     watched(
         "",

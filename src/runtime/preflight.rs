@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use super::health::Gate;
 use super::permissions::{PERMISSIONS, Permission, Place};
 use super::settings::Settings;
-use crate::crd::{ControlPlane, EtcdCluster, NodePool};
+use crate::crd::{ControlPlane, EtcdCluster, EtcdRestore, NodePool};
 
 /// Longest pause between two checks.
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
@@ -50,6 +50,16 @@ pub enum Missing {
         /// The verbs that are not granted.
         verbs: Vec<&'static str>,
     },
+}
+
+impl Missing {
+    /// Earlier releases had no EtcdRestore. An upgrade that forgets it must not stop everything else.
+    fn is_for_restores(&self) -> bool {
+        match self {
+            Self::Crd { name, .. } => name.starts_with("etcdrestores"),
+            Self::Verbs { resource, .. } => resource.starts_with("etcdrestores"),
+        }
+    }
 }
 
 impl fmt::Display for Missing {
@@ -130,12 +140,12 @@ pub async fn wait_until_met(
                 if missing.is_empty() {
                     tracing::info!("all kinds are installed and all permissions are granted");
                 } else if missing != reported {
-                    let what = if begins {
-                        "starting without a namespace"
-                    } else {
-                        "cannot start"
-                    };
                     for one in &missing {
+                        let what = match (begins, one.is_for_restores()) {
+                            (true, true) => "starting without restores",
+                            (true, false) => "starting without a namespace",
+                            (false, _) => "cannot start",
+                        };
                         tracing::error!("{what}: {one}");
                     }
                 }
@@ -163,7 +173,7 @@ pub async fn wait_until_met(
 /// not stop the others. Watches there keep retrying.
 fn can_begin(missing: &[Missing], settings: &Settings) -> bool {
     let mut incomplete = BTreeSet::new();
-    for one in missing {
+    for one in missing.iter().filter(|one| !one.is_for_restores()) {
         let Missing::Verbs {
             place: Place::Watched,
             namespace,
@@ -217,7 +227,7 @@ struct Kind {
 }
 
 /// Seedbed's kinds, without their schemas, which take memory and are not needed here.
-fn kinds() -> [Kind; 3] {
+fn kinds() -> [Kind; 4] {
     fn kind<K: Resource<DynamicType = ()>>() -> Kind {
         let plural = K::plural(&()).into_owned();
         Kind {
@@ -230,6 +240,7 @@ fn kinds() -> [Kind; 3] {
         kind::<ControlPlane>(),
         kind::<EtcdCluster>(),
         kind::<NodePool>(),
+        kind::<EtcdRestore>(),
     ]
 }
 

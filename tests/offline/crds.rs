@@ -108,17 +108,21 @@ fn names_are_those_that_people_type() {
         [
             "ControlPlane cp seedbed",
             "EtcdCluster etcdc seedbed",
-            "NodePool np seedbed"
+            "NodePool np seedbed",
+            "EtcdRestore  seedbed"
         ]
     );
 }
 
 #[test]
-fn every_kind_has_status_and_scale() {
+fn every_kind_has_status_and_those_with_machines_scale() {
     for crd in all_crds() {
         for version in &crd.spec.versions {
             let subresources = version.subresources.as_ref().expect("has subresources");
             assert!(subresources.status.is_some(), "{}", file_name(&crd));
+            if crd.spec.names.kind == "EtcdRestore" {
+                continue;
+            }
             let scale = subresources.scale.as_ref().expect("has /scale");
             assert_eq!(
                 scale.label_selector_path.as_deref(),

@@ -311,7 +311,7 @@ fn help_and_crds() {
         .iter()
         .map(|crd| crd["metadata"]["name"].as_str())
         .collect();
-    let wanted = ["controlplanes", "etcdclusters", "nodepools"];
+    let wanted = ["controlplanes", "etcdclusters", "nodepools", "etcdrestores"];
     assert_eq!(
         names,
         wanted

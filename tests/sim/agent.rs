@@ -17,10 +17,12 @@ use crate::machine::{Disk, Machine, Servers};
 use crate::world::World;
 
 mod host;
+mod restore;
 
 #[derive(Clone)]
 pub struct Agent {
     pub host: host::Host,
+    restore: restore::Restore,
     pub is_stopped: bool,
     /// Static pods and the kubelet do not start with new files, and get their old ones back.
     pub goes_back: bool,
@@ -48,6 +50,7 @@ impl Agent {
         let flag = |start| disk.value(AGENT_MANIFEST, start).unwrap();
         let mut agent = Self {
             host: host::Host::default(),
+            restore: restore::Restore::default(),
             is_stopped: false,
             goes_back: false,
             loses_next: false,
@@ -161,6 +164,8 @@ pub fn serve(world: &mut World, name: &str, request: &http::Request<Bytes>) -> R
         ("POST", "/v1/host-changes") => host::change(world, name, request.body()),
         ("POST", "/v1/confirmations") => host::confirm(world, name, request.body()),
         ("POST", "/v1/rejoin") => host::rejoin(world, name, request.body()),
+        ("GET", "/v1/restore") => restore::report(machine),
+        ("POST", "/v1/restore") => restore::take(world, name, request.body()),
         ("POST", "/v1/changes") => {
             let change = Change::from_json(request.body()).unwrap();
             let last = agent.restart.as_ref().map(|last| &last.name);

@@ -19,7 +19,7 @@ use serde_json::{Map, Value, json};
 
 use crate::store::{Change, Id, Object, Store, items};
 
-const KINDS: [&str; 18] = [
+const KINDS: [&str; 19] = [
     "CertificateSigningRequest",
     "ClusterRole",
     "ClusterRoleBinding",
@@ -28,6 +28,7 @@ const KINDS: [&str; 18] = [
     "DaemonSet",
     "Deployment",
     "EtcdCluster",
+    "EtcdRestore",
     "Event",
     "Lease",
     "Node",

@@ -4,7 +4,7 @@
 //! - `apply <name>` applies a file from `tests/scenarios/objects`, and `apply <<END` the YAML until `END`
 //! - `set <kind> <name> <path>=<YAML>`, with `spec.machines.3` for an item and `spec.machines.+` for a new one;
 //!   `unset <kind> <name> <path>`, `annotate <kind> <name> <key>=<text>` or `<key>-`
-//! - `approve <name>` approves the rollout plan of the ControlPlane, or else the EtcdCluster or NodePool, with this name
+//! - `approve <name>` approves the plan of the ControlPlane, or else the EtcdCluster, NodePool or EtcdRestore, with this name
 //! - `delete <kind> <name>`, `lose status of <kind> <name>`
 //! - `restore <kind> <name>` restores a deleted object without its owner reference, `... with its owner` with it
 //! - `bring ca <secret>`, `bring broken ca <secret>`, `bring keys <secret>`, `bring client of etcd <secret>` create what users can

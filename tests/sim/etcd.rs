@@ -126,6 +126,12 @@ impl Etcd {
         self.revision /= 2;
     }
 
+    /// Becomes a cluster with these IDs, whose only member has this name.
+    pub fn found_anew(&mut self, id: ClusterId, member: MemberId, name: &str) {
+        self.members.retain(|one| one.name == name);
+        (self.id, self.members[0].id, self.leader) = (id, member, None);
+    }
+
     fn answer(&self, member: &ListedMember, machine: &Machine) -> Answer {
         let index = u64::try_from(self.revision).unwrap_or_default();
         let alarm = |id| Alarm {
@@ -389,6 +395,13 @@ impl EtcdApi for Clients {
                 .unwrap_or_default();
             world.log.push(Entry::Access(words(call) + &failure));
             done
+        })
+    }
+
+    fn disarm_all<'a>(&'a self, through: &'a MemberEndpoint) -> Asked<'a, ()> {
+        self.call(through, |world, reached| {
+            world.etcds.get_mut(&reached.founding).unwrap().corrupt = None;
+            Ok(())
         })
     }
 

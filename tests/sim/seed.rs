@@ -17,10 +17,11 @@ use crate::world::World;
 pub const NAMESPACE: &str = "clusters";
 
 /// The kinds that scripts can name. The garbage collector goes through them in this order.
-pub const KINDS: [&str; 5] = [
+pub const KINDS: [&str; 6] = [
     "ControlPlane",
     "NodePool",
     "EtcdCluster",
+    "EtcdRestore",
     "ConfigMap",
     "Secret",
 ];

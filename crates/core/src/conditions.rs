@@ -217,6 +217,10 @@ reasons! {
     BackupFailed
     /// The newest backup in the store is older than the schedule allows, by more than 30 minutes.
     BackupOverdue
+    /// An EtcdRestore is at work. The message says what happens now.
+    Restoring
+    /// An EtcdRestore cannot go on until you act. The message says how.
+    RestoreHeld
 }
 
 impl Reason {

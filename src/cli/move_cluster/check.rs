@@ -12,7 +12,7 @@ use crate::crd::EtcdCluster;
 use crate::membership::LedgerRecord;
 use crate::objects::hold::Hold;
 use crate::objects::kept::{self, Keyed};
-use crate::objects::names::{ANNOTATION_MOVED_TO, LEDGER_KEY};
+use crate::objects::names::{ANNOTATION_MOVED_TO, ANNOTATION_RESTORING, LEDGER_KEY};
 
 /// What a seed has under the name of the cluster that is to come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -98,7 +98,9 @@ pub(super) fn is_at_rest(
     let is_rolling = |object| json!(object)["status"]["rollout"]["phase"] == "Rolling";
     let status = etcd.and_then(|etcd| etcd.status.as_ref());
     let is_pending = status.is_some_and(|status| status.pending_operation.is_some());
-    match has_quorum && (is_pending || objects.iter().any(is_rolling)) {
+    let is_restoring =
+        etcd.is_some_and(|etcd| etcd.annotations().contains_key(ANNOTATION_RESTORING));
+    match is_restoring || (has_quorum && (is_pending || objects.iter().any(is_rolling))) {
         true => Err(
             "is changing its machines or members; wait until seedbed status says that it is done"
                 .to_owned(),

@@ -121,7 +121,9 @@ pub fn why_idle(cluster: &EtcdCluster) -> Option<&'static str> {
     if Hold::of(cluster, cluster.spec.paused).is_some() {
         Some("it is paused, or moves to another seed")
     } else {
-        let is_restored = cluster.annotations().contains_key("seedbed.dev/restoring");
+        let is_restored = cluster
+            .annotations()
+            .contains_key(names::ANNOTATION_RESTORING);
         is_restored.then_some("it is being restored")
     }
 }

@@ -11,18 +11,19 @@ mod act;
 mod keyspaces;
 mod ledger_backup;
 mod machines;
-mod marks;
+pub(super) mod marks;
 pub(crate) mod memory;
 mod observe;
 mod observed;
 pub(crate) mod plan;
-mod probe;
+pub(super) mod probe;
 mod probe_history;
 mod published_spec;
 #[cfg(test)]
 pub(crate) use ledger_backup::tests::is_read as ledger_is_read;
 #[cfg(test)]
 pub(crate) use plan::tests as plan_tests;
+mod restoring;
 mod rollout;
 mod status;
 
@@ -38,6 +39,8 @@ pub use plan::membership::words as operation_in_words;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kube::ResourceExt;
+
 use self::machines::Machines;
 use self::memory::Context;
 use self::observed::Observed;
@@ -51,7 +54,7 @@ use crate::controllers::fair_limit::Permit;
 use crate::crd::EtcdCluster;
 use crate::objects::etcd_cluster::orphaned;
 use crate::objects::hold::Hold;
-use crate::objects::ledger;
+use crate::objects::{ledger, names};
 
 /// Requeue time of a paused cluster.
 const IDLE_PERIOD: Duration = Duration::from_secs(600);
@@ -78,6 +81,10 @@ pub async fn reconcile(
     if let Some(why) = orphaned(&cluster) {
         let said = status::halted(&cluster, &why, context.clock.now());
         write_status(&*cluster, stored, &said, Fence::ResourceVersion, context).await?;
+        return Ok(HELD_PERIOD);
+    }
+    if let Some(restore) = cluster.annotations().get(names::ANNOTATION_RESTORING) {
+        restoring::hold(&cluster, restore, context).await?;
         return Ok(HELD_PERIOD);
     }
     if owner(&cluster).is_none() {

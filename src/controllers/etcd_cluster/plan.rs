@@ -7,7 +7,7 @@ pub mod keyspaces;
 mod ledger;
 pub mod machines;
 pub mod membership;
-mod restored;
+pub mod restored;
 pub mod rollout;
 mod timer;
 

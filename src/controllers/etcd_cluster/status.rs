@@ -167,6 +167,25 @@ pub fn halted(
     with_conditions(cluster, conditions, now)
 }
 
+/// The status of a cluster whose members this restore is replacing.
+pub fn restoring(
+    cluster: &EtcdCluster,
+    restore: &str,
+    now: Timestamp,
+) -> (EtcdClusterStatus, Vec<EventSpec>) {
+    let mut conditions = Conditions::unknown(TYPES);
+    if owner(cluster).is_none() {
+        conditions.extend(standalone::unknown(cluster));
+    }
+    let text = format!("EtcdRestore {restore} is replacing the members");
+    conditions.set(PAUSED, false, Reason::NotPaused, "");
+    conditions.set(STALLED, false, Reason::NotStalled, "");
+    conditions.set(ETCD_HEALTHY, false, Reason::Restoring, text.clone());
+    conditions.set(RECONCILING, true, Reason::Restoring, text);
+    conditions.set_ready(&[]);
+    with_conditions(cluster, conditions, now)
+}
+
 /// The stored status with new conditions. Unknown ones keep their stored value, unless only a probe can tell.
 pub fn with_conditions(
     cluster: &EtcdCluster,

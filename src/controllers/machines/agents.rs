@@ -119,7 +119,7 @@ impl AgentTrust {
     ///
     /// # Errors
     /// Why there is no answer, or why the agent refuses, for people.
-    async fn call(
+    pub async fn call(
         &self,
         agent: &AgentServer,
         has_answered: bool,

@@ -16,7 +16,7 @@ use crate::controllers::error::Error;
 use crate::controllers::fair_limit::{FairLimit, Priority, PriorityGate};
 use crate::controllers::load::Load;
 use crate::controllers::triggers::{Triggers, of_control_planes, of_etcd_clusters, of_node_pools};
-use crate::crd::{ControlPlane, EtcdCluster, NodePool};
+use crate::crd::{ControlPlane, EtcdCluster, EtcdRestore, NodePool};
 use crate::kube_ext::events::Events;
 use crate::runtime::clock::Clock;
 use crate::runtime::lease::Leadership;
@@ -31,6 +31,7 @@ pub struct Stepped {
     requests: Requests,
     control_planes: Arc<Driver<ControlPlane>>,
     etcd_clusters: Arc<Driver<EtcdCluster>>,
+    etcd_restores: Arc<Driver<EtcdRestore>>,
     node_pools: Arc<Driver<NodePool>>,
 }
 
@@ -49,6 +50,12 @@ impl Stepped {
         Self {
             control_planes: start(of_control_planes, &context, namespace, &mut requests),
             etcd_clusters: start(of_etcd_clusters, &context, namespace, &mut requests),
+            etcd_restores: start(
+                crate::controllers::triggers::none,
+                &context,
+                namespace,
+                &mut requests,
+            ),
             node_pools: start(of_node_pools, &context, namespace, &mut requests),
             namespace: namespace.to_owned(),
             requests,
@@ -65,6 +72,7 @@ impl Stepped {
         match kind {
             ControlPlane::KIND => self.step(&self.control_planes, name).await,
             EtcdCluster::KIND => self.step(&self.etcd_clusters, name).await,
+            EtcdRestore::KIND => self.step(&self.etcd_restores, name).await,
             _ => self.step(&self.node_pools, name).await,
         }
     }

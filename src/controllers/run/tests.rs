@@ -51,7 +51,7 @@ pub async fn endless() {
 /// It would hold its permit forever, and others wait for that.
 #[tokio::test(start_paused = true)]
 async fn a_reconcile_without_an_end_is_ended() {
-    let ended = tokio::time::timeout(2 * DEADLINE, endless()).await;
+    let ended = tokio::time::timeout(2 * ControlPlane::DEADLINE, endless()).await;
     assert!(ended.is_ok());
 }
 

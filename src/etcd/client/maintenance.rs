@@ -83,15 +83,13 @@ pub(super) async fn compact(client: &mut Client, revision: i64) -> Result<(), et
 }
 
 /// Each alarm names a member, which may have been removed since.
-pub(super) async fn disarm_no_space(client: &mut Client) -> Result<(), etcd_client::Error> {
-    let raised = client
-        .alarm(AlarmAction::Get, AlarmType::Nospace, None)
-        .await?;
+pub(super) async fn disarm(client: &mut Client, kind: AlarmType) -> Result<(), etcd_client::Error> {
+    let raised = client.alarm(AlarmAction::Get, kind, None).await?;
     for alarm in raised.alarms() {
         let mut which = AlarmOptions::new();
         which.with_member(alarm.member_id());
         client
-            .alarm(AlarmAction::Deactivate, AlarmType::Nospace, Some(which))
+            .alarm(AlarmAction::Deactivate, kind, Some(which))
             .await?;
     }
     Ok(())

@@ -13,7 +13,7 @@ struct Operator {
     settings: Settings,
 }
 
-/// A seed with Seedbed's kinds that grants all permissions but those in one namespace.
+/// A seed without EtcdRestore, like that of an earlier release, that grants all permissions but those in one namespace.
 fn seed(without: &'static str) -> Client {
     let server = tower::service_fn(move |request: http::Request<Body>| async move {
         let answer = if request.method() == http::Method::GET {

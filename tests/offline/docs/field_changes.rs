@@ -48,7 +48,11 @@ fn every_field_of_a_spec_says_how_a_change_arrives() {
     for row in &cells {
         assert!(EFFECTS.contains(&row[3]), "{row:?}");
     }
-    for crd in all_crds() {
+    // The spec of an EtcdRestore is immutable as a whole.
+    for crd in all_crds()
+        .into_iter()
+        .filter(|crd| crd.spec.names.kind != "EtcdRestore")
+    {
         let kind = &crd.spec.names.kind;
         let own = cells
             .iter()

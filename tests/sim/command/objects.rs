@@ -6,7 +6,7 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use rcgen::{CertificateSigningRequestParams, Issuer};
-use seedbed::crd::{ControlPlane, EtcdCluster, KeyAlgorithm, NodePool};
+use seedbed::crd::{ControlPlane, EtcdCluster, EtcdRestore, KeyAlgorithm, NodePool};
 use seedbed::objects::names;
 use seedbed::pki::issue::{issue_ca, issue_service_account};
 use seedbed::pki::{Ca, KeyPair, state};
@@ -101,11 +101,13 @@ fn restore(world: &mut World, kind: &str, name: &str, with_its_owner: bool) -> R
 
 /// A script cannot name the hash, because it depends on random keys.
 fn approve(world: &mut World, name: &str) -> Result<(), String> {
-    let mut kinds = ["ControlPlane", "EtcdCluster", "NodePool"].into_iter();
+    let mut kinds = ["ControlPlane", "EtcdCluster", "NodePool", "EtcdRestore"].into_iter();
     let object = kinds.find_map(|kind| world.seed.get(kind, name));
     let object = object.ok_or("it is not there")?;
     let hash = object.text("/status/rollout/plan/hash");
-    let hash = hash.ok_or("there is no plan")?;
+    let hash = hash
+        .or(object.text("/status/plan/hash"))
+        .ok_or("there is no plan")?;
     let approval = format!("{}={hash}", names::ANNOTATION_APPROVE);
     change(world, "annotate", object.id.kind, name, &approval)
 }
@@ -140,6 +142,7 @@ fn put(world: &mut World, kind: &str, object: Value) -> Result<(), String> {
         "ConfigMap" => typed::<ConfigMap>(object),
         "ControlPlane" => typed::<ControlPlane>(object),
         "EtcdCluster" => typed::<EtcdCluster>(object),
+        "EtcdRestore" => typed::<EtcdRestore>(object),
         _ => typed::<NodePool>(object),
     };
     world.seed.store.put(

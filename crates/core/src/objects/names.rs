@@ -100,6 +100,8 @@ pub const ANNOTATION_GIVEN_UP: &str = "seedbed.dev/given-up";
 /// Annotation that the operator sets on an EtcdCluster: how long the removal of a working voter waits for the API server on
 /// its machine to stop, as a Go duration.
 pub const ANNOTATION_REMOVAL_DELAY: &str = "seedbed.dev/removal-delay";
+/// Annotation on an EtcdCluster: the name of the EtcdRestore that is replacing its members. The operator sets and removes it.
+pub const ANNOTATION_RESTORING: &str = "seedbed.dev/restoring";
 /// Annotation on a ControlPlane: the hash of the rollout's plan that a person has approved.
 pub const ANNOTATION_APPROVE: &str = "seedbed.dev/approve";
 /// Annotation on a ControlPlane: its machines get new certificates if theirs were issued before this time, RFC 3339.

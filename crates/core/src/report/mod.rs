@@ -138,6 +138,7 @@ fn under_way(reason: Reason) -> Phase {
         Reason::MembershipChanging
         | Reason::StepHeld
         | Reason::RollingOut
+        | Reason::Restoring
         | Reason::AwaitingWindow => Phase::Changing,
         Reason::Draining => Phase::Draining,
         Reason::WorkloadPending | Reason::AddonFailed => Phase::Completing,
@@ -171,6 +172,7 @@ fn under_way(reason: Reason) -> Phase {
         | Reason::TokensExpired
         | Reason::AwaitingApproval
         | Reason::RolloutHeld
+        | Reason::RestoreHeld
         | Reason::RolloutFailed
         | Reason::Outdated
         | Reason::RollbackFailed
@@ -265,10 +267,11 @@ fn general<K: Resource<DynamicType = ()>>(
         }
         Phase::QuorumLost => {
             let silent = members.iter().filter(|member| member.id.is_none());
-            let act = match joined(silent.map(|member| member.name.as_str())) {
+            let first = match joined(silent.map(|member| member.name.as_str())) {
                 Some(silent) => format!("bring back {silent} with the same disks"),
                 None => "see why the members below are not healthy".to_owned(),
             };
+            let act = format!("{first}, or else run: seedbed restore {name} -n {namespace}");
             let next = "nothing, Seedbed changes nothing without a quorum";
             phase.says("without etcd's quorum", next, &act)
         }

@@ -20,7 +20,7 @@ use crate::membership::{
 };
 
 /// Number of decisions that the status keeps.
-const KEPT_DECISIONS: usize = 20;
+pub(super) const KEPT_DECISIONS: usize = 20;
 /// How often a silence is updated in the status until `nodeLoss.timeout`.
 const SILENCE_STEPS: u64 = 5;
 

@@ -5,12 +5,18 @@
 
 use std::collections::BTreeMap;
 
+use jiff::Timestamp;
+
 use super::super::observed::Observed;
 use super::inputs::{accepted_cluster, last_generation};
 use super::ledger::{bury, remove};
-use crate::crd::{EtcdClusterSpec, Ledger, Machine, MemberSlot};
-use crate::domain::{self, ClusterId};
-use crate::membership::{ListedMember, machine_and_generation, quorum};
+use super::membership::KEPT_DECISIONS;
+use crate::crd::{
+    Decision, EtcdCluster, EtcdClusterSpec, EtcdClusterStatus, Join, Ledger, Machine, MemberSlot,
+    RestoreMachine, RestorePlan, RestoreRole,
+};
+use crate::domain::{self, ClusterId, MemberId};
+use crate::membership::{ListedMember, MAX_ATTEMPTS, machine_and_generation, member_name, quorum};
 use crate::objects::ledger;
 
 /// Generations to skip after a restore. Members that were added and removed since the backup have left no
@@ -29,6 +35,83 @@ pub fn take_in(observed: &Observed, known: ClusterId, ledger: &mut Ledger) -> Cl
         enter_forgotten(ledger, list, &observed.cluster.spec);
     }
     cluster
+}
+
+/// The status once an EtcdRestore has replaced the cluster by one with these IDs, whose only member is on `founder`. The other
+/// machines of the plan join it beside their old data, and those that run come first.
+pub fn refounded(
+    old: &EtcdCluster,
+    plan: &RestorePlan,
+    founder: &RestoreMachine,
+    (cluster, member): (ClusterId, MemberId),
+    because: String,
+    now: Timestamp,
+) -> EtcdClusterStatus {
+    let status = old.status.clone().unwrap_or_default();
+    let mut ledger = status.ledger.clone().unwrap_or_default();
+    let is_kept = founder.role == RestoreRole::Founder;
+    let kept = ledger::slot(&ledger, &founder.name)
+        .filter(|_| is_kept)
+        .cloned();
+    let generation = last_generation(&ledger) + 1;
+    let mut slot = kept.unwrap_or_else(|| MemberSlot {
+        machine: founder.name.clone(),
+        generation,
+        name: Some(member_name(&founder.name, generation.unsigned_abs())),
+        peer_url: Some(domain::peer_url(&founder.address)),
+        ..MemberSlot::default()
+    });
+    slot.member_id = Some(member.to_string());
+    slot.promoted = (slot.generation > 0).then_some(true);
+    for id in ids(&ledger) {
+        remove(&mut ledger, &id);
+    }
+    ledger.last_generation = ledger
+        .last_generation
+        .max(Some(slot.generation).filter(|last| *last > 0));
+    ledger.slots = vec![slot];
+    for spare in &old.spec.machines {
+        // Somebody has yet to boot it, so it must not get a learner before a machine that runs.
+        if spare.name != founder.name && ledger.joins.iter().all(|join| join.machine != spare.name)
+        {
+            ledger.joins.push(Join {
+                machine: spare.name.clone(),
+                attempts: 1,
+                rejoins: None,
+            });
+        }
+    }
+    for machine in &plan.machines {
+        ledger.joins.retain(|join| join.machine != machine.name);
+        let attempts = match machine.role {
+            RestoreRole::Founder => continue,
+            RestoreRole::NewFounder | RestoreRole::Rejoins => 0,
+            RestoreRole::Off => i32::from(MAX_ATTEMPTS) - 1,
+        };
+        ledger.joins.push(Join {
+            machine: machine.name.clone(),
+            attempts,
+            rejoins: Some(true),
+        });
+    }
+    let mut decisions = status.decisions.clone();
+    decisions.push(Decision {
+        time: domain::rfc3339(now),
+        step: format!("found cluster {cluster} on machine {}", founder.name),
+        because,
+        held_by: None,
+    });
+    decisions.drain(..decisions.len().saturating_sub(KEPT_DECISIONS));
+    EtcdClusterStatus {
+        cluster_id: Some(cluster.to_string()),
+        revision: status.revision.max(status.lost_revision),
+        lost_revision: None,
+        members: Vec::new(),
+        pending_operation: None,
+        ledger: Some(ledger),
+        decisions,
+        ..status
+    }
 }
 
 /// The list of members that a majority of the recorded voters returns for this cluster. Voters whose

@@ -1,0 +1,41 @@
+//! Leaves the members of a cluster alone while an EtcdRestore replaces them.
+
+use kube::api::PostParams;
+use kube::{Api, ResourceExt};
+
+use super::memory::Context;
+use super::status;
+use crate::controllers::error::Error;
+use crate::controllers::write_status::{Fence, write_status};
+use crate::crd::{EtcdCluster, EtcdRestore};
+use crate::kube_ext::read::get_opt;
+use crate::membership::History;
+use crate::objects::names::ANNOTATION_RESTORING;
+
+/// Reports the restore of this name, or removes its annotation if somebody has deleted it halfway.
+pub async fn hold(
+    cluster: &EtcdCluster,
+    restore: &str,
+    context: &Context<'_>,
+) -> Result<(), Error> {
+    // What was known of the members does not apply to the next cluster.
+    context.memory.probes.keep(History::default());
+    let found = get_opt::<EtcdRestore>(&context.api(cluster), restore).await;
+    let found = found.map_err(Error::api("reading an EtcdRestore"))?;
+    if found.is_some_and(|found| found.phase().is_under_way()) {
+        let said = status::restoring(cluster, restore, context.clock.now());
+        let stored = cluster.status.as_ref();
+        return write_status(cluster, stored, &said, Fence::ResourceVersion, context)
+            .await
+            .map(drop);
+    }
+    let mut released = cluster.clone();
+    released.annotations_mut().remove(ANNOTATION_RESTORING);
+    let api: Api<EtcdCluster> = context.api(cluster);
+    let written = api
+        .replace(&cluster.name_any(), &PostParams::default(), &released)
+        .await;
+    written
+        .map(drop)
+        .map_err(Error::api("annotating the EtcdCluster"))
+}

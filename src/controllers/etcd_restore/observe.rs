@@ -1,0 +1,333 @@
+//! Reads the cluster of a restore, and asks its machines. Nothing here comes from a cache.
+
+use std::collections::BTreeSet;
+
+use futures::future::join_all;
+use kube::api::ListParams;
+use kube::{Api, ResourceExt};
+
+use super::plan::{Seen, founder, new_ids, token};
+use super::steps::Facts;
+use crate::controllers::error::{Error, Stop};
+use crate::controllers::etcd_cluster::memory::Context;
+use crate::controllers::etcd_cluster::{marks, probe};
+use crate::controllers::machines::agents::AgentTrust;
+use crate::controllers::machines::served::KUBELET_PORT;
+use crate::crd::rules::AGENT_PORT;
+use crate::crd::{
+    ControlPlane, EtcdCluster, EtcdRestore, RestorePhase, RestorePlan, RestoreRole, RestoredKind,
+};
+use crate::domain::{AgentServer, HostPort, peer_url};
+use crate::kube_ext::guarded::OBJECTS_PER_PAGE;
+use crate::kube_ext::owner::is_controlled_by;
+use crate::kube_ext::read::{get, get_opt, list};
+use crate::machine::restore::{ROUTE, RestoreReport};
+use crate::objects::etcd_cluster::owner;
+use crate::objects::hold::Hold;
+use crate::objects::{ledger, names};
+use crate::pki::Ca;
+use crate::pki::state::FoundCa;
+
+/// Most restores of a namespace that are compared with this one.
+const MOST_RESTORES: usize = 1024;
+
+pub struct Observed<'a> {
+    pub restore: &'a EtcdRestore,
+    pub cluster: EtcdCluster,
+    /// The owner of a stacked cluster.
+    pub control_plane: Option<ControlPlane>,
+    pub machines: Vec<Seen>,
+    pub context: &'a Context<'a>,
+    trust: AgentTrust,
+    agent_port: u16,
+}
+
+pub async fn object(watched: &EtcdRestore, context: &Context<'_>) -> Result<EtcdRestore, Error> {
+    let found = get(&context.api(watched), &watched.name_any()).await;
+    found.map_err(Error::api("reading the EtcdRestore"))
+}
+
+/// # Errors
+/// Why the cluster cannot be restored, for people.
+pub async fn observe<'a>(
+    restore: &'a EtcdRestore,
+    context: &'a Context<'a>,
+) -> Result<Observed<'a>, Stop<String>> {
+    let (cluster, control_plane) = cluster(restore, context).await?;
+    let name = cluster.name_any();
+    let of_owner = control_plane
+        .as_ref()
+        .and_then(|of| Hold::of(of, of.spec.paused));
+    if let Some(hold) = of_owner.or_else(|| Hold::of(&cluster, cluster.spec.paused)) {
+        return Err(Stop::At(format!("{name} is paused: {}", hold.message())));
+    }
+    let (agent, ca) = match &control_plane {
+        Some(control_plane) => (&control_plane.spec.agent, Ca::Agent),
+        None => (&cluster.spec.agent, Ca::EtcdAgent),
+    };
+    let agent = agent.as_ref().filter(|agent| agent.enabled == Some(true));
+    let (Some(agent), FoundCa::Usable(ca)) = (agent, context.ca(restore, &name, ca).await?) else {
+        return Err(Stop::At(format!(
+            "agents do the work, and {name} has none; set spec.agent.enabled, and run seedbed deliver {name}"
+        )));
+    };
+    let port = agent.port.and_then(|port| u16::try_from(port).ok());
+    let mut observed = Observed {
+        trust: AgentTrust::new(&ca, &context.memory.driver, context).await?,
+        agent_port: port.unwrap_or(AGENT_PORT),
+        machines: Vec::new(),
+        restore,
+        cluster,
+        control_plane,
+        context,
+    };
+    let asked = to_ask(restore, &observed.cluster).into_iter();
+    observed.machines = join_all(asked.map(|(name, address)| observed.ask(name, address))).await;
+    Ok(observed)
+}
+
+async fn cluster(
+    restore: &EtcdRestore,
+    context: &Context<'_>,
+) -> Result<(EtcdCluster, Option<ControlPlane>), Stop<String>> {
+    let (kind, name) = (
+        restore.spec.cluster_ref.kind,
+        &restore.spec.cluster_ref.name,
+    );
+    let cluster: Option<EtcdCluster> = get_opt(&context.api(restore), name)
+        .await
+        .map_err(Error::api("reading the EtcdCluster"))?;
+    let control_plane: Option<ControlPlane> = get_opt(&context.api(restore), name)
+        .await
+        .map_err(Error::api("reading the ControlPlane"))?;
+    let is_owner = |one: &ControlPlane| {
+        cluster
+            .as_ref()
+            .is_some_and(|etcd| is_controlled_by(&etcd.metadata, one))
+    };
+    let control_plane = control_plane.filter(is_owner);
+    let is_stacked = control_plane.is_some();
+    let is_named = |etcd: &EtcdCluster| {
+        is_stacked || (kind == RestoredKind::EtcdCluster && owner(etcd).is_none())
+    };
+    let Some(cluster) = cluster.filter(is_named) else {
+        return Err(Stop::At(format!(
+            "spec.clusterRef names {kind:?} {name:?}, but this namespace has none with etcd members; name a ControlPlane \
+             with stacked etcd, or an EtcdCluster. If the seed was lost, run seedbed move first"
+        )));
+    };
+    Ok((cluster, control_plane))
+}
+
+/// Names and addresses: of the plan once it is approved, and before that of the ledger and the inventory.
+fn to_ask(restore: &EtcdRestore, cluster: &EtcdCluster) -> Vec<(String, String)> {
+    let (phase, ledger) = (restore.phase(), ledger::founded(Some(cluster)));
+    let plan = restore.status.as_ref().and_then(|said| said.plan.as_ref());
+    if let Some(plan) = plan.filter(|_| phase.is_under_way() || phase == RestorePhase::Completed) {
+        let has_joined = |name: &str| {
+            let slot = ledger.and_then(|ledger| ledger::slot(ledger, name));
+            slot.is_some_and(|slot| slot.started)
+        };
+        let rows = plan.machines.iter();
+        let rows = rows.filter(|row| {
+            phase.is_under_way() || (row.role == RestoreRole::Off && !has_joined(&row.name))
+        });
+        return rows
+            .map(|row| (row.name.clone(), row.address.clone()))
+            .collect();
+    }
+    let members = ledger
+        .into_iter()
+        .flat_map(ledger::members)
+        .filter_map(|member| {
+            let address = member
+                .peer_url
+                .strip_prefix("https://")?
+                .rsplit_once(':')?
+                .0;
+            Some((
+                member.slot.machine.clone(),
+                address.trim_matches(['[', ']']).to_owned(),
+            ))
+        });
+    let mut asked: Vec<(String, String)> = members.collect();
+    for machine in &cluster.spec.machines {
+        if asked.iter().all(|(name, _)| *name != machine.name) {
+            asked.push((machine.name.clone(), machine.address.clone()));
+        }
+    }
+    asked
+}
+
+impl Observed<'_> {
+    async fn ask(&self, name: String, address: String) -> Seen {
+        let listens = async |port| {
+            let host = address.clone();
+            self.context
+                .dialer()
+                .listens(&HostPort { host, port })
+                .await
+        };
+        let (clients, peers, kubelet, agent) = futures::join!(
+            listens(2379),
+            listens(2380),
+            listens(KUBELET_PORT),
+            listens(self.agent_port)
+        );
+        let report = match agent {
+            true => {
+                self.call(&address, http::Request::get(ROUTE).body(Vec::new()))
+                    .await
+            }
+            false => Err(format!("nothing listens at port {}", self.agent_port)),
+        };
+        let uid = self.restore.uid().unwrap_or_default();
+        let mut members = ledger::founded(Some(&self.cluster))
+            .into_iter()
+            .flat_map(ledger::members);
+        let member = members.find(|member| member.slot.machine == name);
+        Seen {
+            has_started: member.as_ref().is_some_and(|member| member.slot.started),
+            member: member.map(|member| member.name),
+            runs_etcd: clients || peers,
+            is_on: kubelet || agent,
+            report: report.and_then(|text| RestoreReport::from_json(&text, &uid)),
+            name,
+            address,
+        }
+    }
+
+    /// Calls the agent at an address.
+    ///
+    /// # Errors
+    /// Why there is no answer, or why the agent refuses, for people.
+    pub async fn call(
+        &self,
+        address: &str,
+        request: http::Result<http::Request<Vec<u8>>>,
+    ) -> Result<String, String> {
+        let (host, port) = (address.to_owned(), self.agent_port);
+        let agent = AgentServer {
+            address: HostPort { host, port },
+            name: None,
+        };
+        let namespace = self.restore.namespace().unwrap_or_default();
+        self.trust
+            .call(&agent, true, request, &namespace, self.context)
+            .await
+    }
+}
+
+/// Checks what has to hold before there is a plan.
+///
+/// # Errors
+/// What a person has to do first.
+pub async fn check_turn(observed: &Observed<'_>) -> Result<(), Stop<String>> {
+    let (restore, cluster) = (observed.restore, &observed.cluster);
+    let (name, status) = (cluster.name_any(), cluster.status.as_ref());
+    let hosts_us = observed
+        .control_plane
+        .as_ref()
+        .and_then(|of| of.status.as_ref()?.self_hosted);
+    let obstacle = if status.is_none_or(|status| status.cluster_id.is_none()) {
+        "has never run; if the seed was lost, delete it and run seedbed move --from-backup"
+    } else if hosts_us == Some(true) {
+        "runs this operator, which would stop with it; move it to another seed first (seedbed move)"
+    } else {
+        ""
+    };
+    if !obstacle.is_empty() {
+        return Err(Stop::At(format!("{name} {obstacle}")));
+    }
+    let rank = |one: &EtcdRestore| {
+        (
+            one.phase().is_under_way(),
+            one.creation_timestamp(),
+            one.name_any(),
+        )
+    };
+    let api: Api<EtcdRestore> = observed.context.api(restore);
+    let mut params = ListParams::default().limit(OBJECTS_PER_PAGE);
+    for _ in 0..MOST_RESTORES / OBJECTS_PER_PAGE as usize {
+        let page = list(&api, &params)
+            .await
+            .map_err(Error::api("listing the EtcdRestores"))?;
+        let is_open = |other: &&EtcdRestore| {
+            other.spec.cluster_ref.name == name && other.phase() != RestorePhase::Completed
+        };
+        if let Some(other) = page
+            .items
+            .iter()
+            .filter(is_open)
+            .find(|other| rank(other) > rank(restore))
+        {
+            return Err(Stop::At(format!(
+                "EtcdRestore {} is newer or under way; delete one of the two",
+                other.name_any()
+            )));
+        }
+        params.continue_token = page.next;
+        if params.continue_token.is_none() {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// The machines that are marked as lost.
+pub async fn lost_marks(observed: &Observed<'_>) -> Result<BTreeSet<String>, Error> {
+    let marks = marks::live(&observed.cluster, observed.context)
+        .await?
+        .into_iter();
+    Ok(marks
+        .filter_map(|(name, mark)| mark.lost.map(|_| name))
+        .collect())
+}
+
+/// The facts for the next step of an approved plan.
+pub async fn facts<'a>(
+    observed: &'a Observed<'_>,
+    plan: &'a RestorePlan,
+) -> Result<Facts<'a>, Stop<String>> {
+    let (restore, cluster) = (observed.restore, &observed.cluster);
+    let again = |why: &str| Stop::At(format!("{why}; delete this EtcdRestore, and restore again"));
+    let founder = founder(plan).ok_or_else(|| again("the plan has no founder"))?;
+    let (new, _) = new_ids(&token(restore), &founder.address);
+    let recorded = cluster
+        .status
+        .as_ref()
+        .and_then(|status| status.cluster_id.as_ref());
+    let is_recorded = recorded == Some(&new.to_string());
+    if !is_recorded && recorded != Some(&plan.old_cluster_id) {
+        return Err(again("the cluster is not the one of the plan any more"));
+    }
+    let holder = cluster.annotations().get(names::ANNOTATION_RESTORING);
+    if let Some(other) = holder.filter(|holder| **holder != restore.name_any()) {
+        return Err(Stop::At(format!(
+            "EtcdRestore {other} is under way; delete one of the two"
+        )));
+    }
+    let has_started = |seen: &Seen| seen.own().is_some_and(|report| report.is_started);
+    let mut serves = false;
+    if observed
+        .machines
+        .iter()
+        .any(|seen| has_started(seen) && seen.runs_etcd)
+    {
+        let etcd = observed.context.connect(cluster).await?;
+        let answer = etcd
+            .probe(&probe::endpoint(&peer_url(&founder.address)))
+            .await;
+        serves = answer.is_ok_and(|answer| answer.cluster_id == new && answer.leads());
+    }
+    Ok(Facts {
+        plan,
+        founder,
+        machines: &observed.machines,
+        is_held: holder.is_some(),
+        is_backed_up: restore.phase() == RestorePhase::Replacing,
+        is_recorded,
+        serves,
+        cluster: &restore.spec.cluster_ref.name,
+    })
+}

@@ -1,0 +1,184 @@
+//! The backups that a restore reads and takes.
+
+use bytes::Bytes;
+use futures::TryStreamExt;
+use k8s_openapi::api::core::v1::Secret;
+use kube::api::DeleteParams;
+use kube::{Api, ResourceExt};
+
+use super::observe::Observed;
+use super::plan::Source;
+use crate::backup::{self, Content, Identities, Manifest};
+use crate::bounds::Bound;
+use crate::controllers::backups;
+use crate::controllers::error::{Error, Stop};
+use crate::crd::{RestoreMachine, RestorePlan, RestoredBackup};
+use crate::kube_ext::owner::controller_of;
+use crate::kube_ext::read::get_opt;
+use crate::machine::restore::ROUTE;
+use crate::versions::etcd_minor;
+
+/// Key of the identity in its Secret.
+const IDENTITY: &str = "identity";
+/// How often a part of a snapshot is sent before all are sent again.
+const TRIES: usize = 3;
+
+/// The backup of the plan so far, or else the wanted one once it has been read to its end. So `latest` is settled once.
+///
+/// # Errors
+/// Why it cannot be restored, for people.
+pub async fn proven(
+    observed: &Observed<'_>,
+    backup: &RestoredBackup,
+    before: Option<&RestorePlan>,
+) -> Result<Source, Stop<String>> {
+    if let Some(plan) = before
+        && let Some(time) = plan.source_time.as_ref().and_then(|time| time.parse().ok())
+    {
+        let (name, revision) = (plan.source.clone(), plan.revision);
+        return Ok(Source::Backup {
+            name,
+            time,
+            revision,
+        });
+    }
+    let (manifest, mut content) = open(observed, backup, &backup.name).await?;
+    let (name, made_by, runs) = (
+        manifest.name,
+        &manifest.origin.etcd_version,
+        &observed.cluster.spec.version,
+    );
+    if etcd_minor(made_by) > etcd_minor(runs) {
+        return Err(Stop::At(format!(
+            "backup {name} is of etcd {}, which the cluster's etcd {runs} cannot read; choose an older backup, or set the \
+             version that the cluster had then",
+            crate::domain::show(made_by)
+        )));
+    }
+    while content.try_next().await.map_err(unusable)?.is_some() {}
+    Ok(Source::Backup {
+        name: name.to_string(),
+        time: name.time,
+        revision: manifest.origin.revision,
+    })
+}
+
+/// Sends the snapshot of the backup `name` to the founder's agent, in parts that fit into its short connections.
+pub async fn send(
+    observed: &Observed<'_>,
+    backup: &RestoredBackup,
+    name: &str,
+    founder: &RestoreMachine,
+) -> Result<(), Stop<String>> {
+    let (_, mut content) = open(observed, backup, name).await?;
+    let (uid, size) = (
+        observed.restore.uid().unwrap_or_default(),
+        Bound::ChangeBytes.limit(),
+    );
+    let (mut waiting, mut offset, mut has_ended) = (Vec::new(), 0, false);
+    while !has_ended || !waiting.is_empty() {
+        if !has_ended && waiting.len() < size {
+            let next: Option<Bytes> = content.try_next().await.map_err(unusable)?;
+            has_ended = next.is_none();
+            waiting.extend_from_slice(&next.unwrap_or_default());
+            continue;
+        }
+        let rest = waiting.split_off(size.min(waiting.len()));
+        let put = || http::Request::put(format!("{ROUTE}/{uid}/{offset}")).body(waiting.clone());
+        let mut sent = observed.call(&founder.address, put()).await;
+        for _ in 1..TRIES {
+            if sent.is_err() {
+                sent = observed.call(&founder.address, put()).await;
+            }
+        }
+        sent.map_err(|why| Stop::At(format!("{}: {why}", founder.name)))?;
+        (offset, waiting) = (offset + waiting.len(), rest);
+    }
+    Ok(())
+}
+
+async fn open(
+    observed: &Observed<'_>,
+    backup: &RestoredBackup,
+    name: &str,
+) -> Result<(Manifest, Content), Stop<String>> {
+    let (cluster, secret) = (&observed.cluster, &backup.identity_secret_name);
+    let store = backups::store(observed.context, cluster)
+        .await
+        .map_err(unusable)?;
+    let none = || {
+        Stop::At(format!(
+            "{} has no spec.backup; set it to where its backups are",
+            cluster.name_any()
+        ))
+    };
+    let store = store.ok_or_else(none)?;
+    let data = identity(observed, backup)
+        .await?
+        .and_then(|found| found.data?.remove(IDENTITY));
+    let lacks = || {
+        Stop::At(format!(
+            "there is no Secret {secret} with the key {IDENTITY}; create it: kubectl create secret generic {secret} \
+             --from-file={IDENTITY}=FILE"
+        ))
+    };
+    let identities = Identities::parse(&String::from_utf8_lossy(&data.ok_or_else(lacks)?.0));
+    let identities = identities.map_err(|error| Stop::At(format!("Secret {secret}: {error}")))?;
+    let manifest = store.find(name).await.map_err(unusable)?;
+    let content = store.snapshot(&manifest, &identities);
+    Ok((manifest, content))
+}
+
+fn unusable(error: backup::Error) -> Stop<String> {
+    Stop::At(crate::domain::untrusted(
+        &error.to_string(),
+        Bound::UntrustedMessage.limit(),
+    ))
+}
+
+async fn identity(
+    observed: &Observed<'_>,
+    backup: &RestoredBackup,
+) -> Result<Option<Secret>, Error> {
+    let found = get_opt(
+        &observed.context.api(observed.restore),
+        &backup.identity_secret_name,
+    )
+    .await;
+    found.map_err(Error::api("reading the identity of a backup"))
+}
+
+/// Deletes the Secret with the identity, if it was created for this restore.
+pub async fn forget_identity(
+    observed: &Observed<'_>,
+    backup: &RestoredBackup,
+) -> Result<(), Error> {
+    let owner = identity(observed, backup).await?;
+    let owner = owner.and_then(|secret| Some(controller_of(&secret.metadata)?.uid.clone()));
+    if owner.is_some() && owner == observed.restore.uid() {
+        let api: Api<Secret> = observed.context.api(observed.restore);
+        let deleted = api
+            .delete(&backup.identity_secret_name, &DeleteParams::default())
+            .await;
+        deleted.map_err(Error::api("deleting the identity of a backup"))?;
+    }
+    Ok(())
+}
+
+/// Backs up the old cluster, if it can. A failure holds nothing: the old data stays on the machines. Returns a note for people.
+pub async fn back_up(observed: &Observed<'_>) -> Option<String> {
+    if !observed.machines.iter().any(|machine| machine.runs_etcd) {
+        return None;
+    }
+    match backups::before_restore(observed.context, &observed.cluster).await {
+        Ok(taken) => {
+            taken.map(|taken| format!("To undo this restore, restore backup {}.", taken.name))
+        }
+        Err(error) => {
+            let why = crate::domain::untrusted(&error.to_string(), Bound::RowMessage.limit());
+            Some(format!(
+                "Keep the old data for now, because it has no backup: {why}"
+            ))
+        }
+    }
+}
