@@ -14,7 +14,7 @@ use kube::api::{Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
-pub(super) use self::source::{StoreArgs, identities};
+pub(super) use self::source::{StoreArgs, identities, identity_text};
 use super::seed::{self, Owner};
 use super::{printable, reason};
 use crate::backup::{self, File, LATEST, Manifest, Store};

@@ -34,6 +34,7 @@ mod reboot;
 mod render;
 mod renew;
 mod reset;
+mod restore;
 mod seed;
 pub mod status;
 mod up;
@@ -63,6 +64,7 @@ enum Command {
     Reboot(reboot::Reboot),
     Backup(backup::Backup),
     Move(move_cluster::Move),
+    Restore(restore::Restore),
     Import(import::Import),
     Render(render::Render),
     JoinCommand(join_command::JoinCommand),
@@ -76,6 +78,9 @@ enum Command {
     /// Restart the kubelet for a change that the agent has recorded, as systemd does.
     #[command(hide = true)]
     RestartKubelet(crate::agent::Settings),
+    /// Carry out the task of a restore that the agent has recorded, as systemd does.
+    #[command(hide = true)]
+    RestoreEtcd(crate::agent::Settings),
     /// Compete for the virtual IP and forward its connections, as systemd does.
     #[command(hide = true)]
     VirtualIp(crate::virtual_ip::Machine),
@@ -127,6 +132,7 @@ fn carry_out(command: Command) -> Result<ExitCode, Box<dyn Error>> {
         }
         Command::Agent(settings) => agent::agent(&settings)?,
         Command::RestartKubelet(settings) => agent::restart_kubelet(&settings)?,
+        Command::RestoreEtcd(settings) => agent::restore_etcd(&settings)?,
         Command::VirtualIp(machine) => agent::virtual_ip(&machine)?,
         Command::Crds => crds::print()?,
         Command::Import(args) => import::import(&args, out, notes)?,
@@ -137,6 +143,7 @@ fn carry_out(command: Command) -> Result<ExitCode, Box<dyn Error>> {
         Command::Backup(args) => block_on(Box::pin(backup::backup(args, out)))?,
         Command::Renew(args) => block_on(renew::renew(args, out))?,
         Command::Move(args) => block_on(move_cluster::move_cluster(args, out))?,
+        Command::Restore(args) => block_on(restore::restore(args, out))?,
         Command::Init(args) => block_on(init::init(args, out))?,
         Command::Up(args) => block_on(up::up(args, out))?,
         Command::Deliver(args) => block_on(deliver::deliver(args))?,

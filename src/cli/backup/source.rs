@@ -93,11 +93,17 @@ pub(super) fn credentials(secret: Option<&Secret>) -> Result<Credentials, Box<dy
 
 /// Reads a file of `age-keygen`; `-` is standard input.
 pub(in crate::cli) fn identities(path: &Path) -> Result<Identities, Box<dyn Error>> {
+    Ok(Identities::parse(&identity_text(path)?)?)
+}
+
+/// The text of such a file, if it has an identity.
+pub(in crate::cli) fn identity_text(path: &Path) -> Result<Zeroizing<String>, Box<dyn Error>> {
     // Somebody may give the identity in place of its file.
     let name = Some(input::name(path)).filter(|name| !name.contains("AGE-SECRET-KEY-"));
     let name = name.ok_or("give the name of a file with the identity, not the identity itself")?;
     let text = input::read(path, Bound::ManifestBytes);
     let text = Zeroizing::new(text.map_err(|error| format!("{name} cannot be read: {error}"))?);
-    let identities = Identities::parse(&String::from_utf8_lossy(&text));
-    Ok(identities.map_err(|error| format!("{name}: {error}"))?)
+    let text = Zeroizing::new(String::from_utf8_lossy(&text).into_owned());
+    Identities::parse(&text).map_err(|error| format!("{name}: {error}"))?;
+    Ok(text)
 }
