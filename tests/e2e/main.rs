@@ -57,6 +57,7 @@ mod operator_killed;
 mod pods;
 mod renewal;
 mod reprovision;
+mod restore;
 mod scan;
 mod servers;
 mod stage;

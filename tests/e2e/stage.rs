@@ -171,7 +171,7 @@ impl MachineStage {
     pub fn clear(&self) -> Result<()> {
         // First, because they take most of the CPU.
         self.power_off()?;
-        let all = "nodepools,controlplanes,etcdclusters";
+        let all = "etcdrestores,nodepools,controlplanes,etcdclusters";
         self.stage
             .kubectl(&["-n", NAMESPACE, "delete", all, "--all"])?;
         block_until("the objects of the test before to go", SEED_LIMIT, || {

@@ -22,9 +22,10 @@ use super::{Component, build, checkout, netns, progress};
 pub const NAMESPACE: &str = "seedbed-system";
 const NAME: &str = "seedbed";
 /// The CustomResourceDefinitions that the chart installs.
-const DEFINITIONS: [&str; 3] = [
+const DEFINITIONS: [&str; 4] = [
     "crd/controlplanes.seedbed.dev",
     "crd/etcdclusters.seedbed.dev",
+    "crd/etcdrestores.seedbed.dev",
     "crd/nodepools.seedbed.dev",
 ];
 /// Port of the first replica. Each has its own port, because they share an address, unlike pods.

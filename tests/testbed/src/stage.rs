@@ -115,6 +115,18 @@ impl Stage {
         let installation = Installation::furnish((*seed).clone(), None, &[])?;
         Ok(Self { seed, installation })
     }
+
+    /// Only a seed, at an address of a machine that runs.
+    pub fn beside(state: &StateDir, machine: &Machine) -> Result<Self> {
+        let options = Options {
+            listen: IpAddr::V4(machine.address()),
+            netns: Some(machine.namespace().to_owned()),
+            ..Options::default()
+        };
+        let seed = Seed::start_blocking(state, &options)?;
+        let installation = Installation::furnish((*seed).clone(), None, &[])?;
+        Ok(Self { seed, installation })
+    }
 }
 
 impl MachineBase {
@@ -180,11 +192,16 @@ impl Installation {
 
     /// Runs a `seedbed` command on the seed. Returns its output, whatever its exit code.
     pub fn seedbed(&self, arguments: &[&str]) -> Result<String> {
+        Ok(String::from_utf8(self.seedbed_output(arguments)?.stdout)?)
+    }
+
+    /// The same with its exit code and standard error.
+    pub fn seedbed_output(&self, arguments: &[&str]) -> Result<std::process::Output> {
         let mut command = netns::command(self.access.netns(), &self.program);
         command
             .env("KUBECONFIG", self.access.admin_kubeconfig())
             .args(arguments);
-        Ok(String::from_utf8(command.output()?.stdout)?)
+        Ok(command.output()?)
     }
 
     /// Runs kubectl on the seed as admin.
