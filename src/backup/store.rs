@@ -231,12 +231,6 @@ impl Store {
         read.buffered(8).try_collect().await
     }
 
-    /// The complete backups of this cluster, newest first.
-    pub async fn list(&self) -> Result<Vec<Manifest>, Error> {
-        let entries = self.entries().await?.into_iter();
-        Ok(entries.filter_map(|(_, entry)| entry.ok()).collect())
-    }
-
     /// The backup of this name, or the [`LATEST`] that was not taken for a restore. If that one is damaged, it is an error:
     /// nobody gets older data without having asked for it.
     pub async fn find(&self, wanted: &str) -> Result<Manifest, Error> {
