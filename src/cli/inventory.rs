@@ -208,9 +208,7 @@ impl Inventory {
             true => !secret
                 .annotations()
                 .contains_key(names::ANNOTATION_TOKEN_ID),
-            false => secret
-                .annotations()
-                .contains_key(names::ANNOTATION_KEEPS_DATA_OF),
+            false => has_started_its_member(&secret),
         };
         target.joined = has_joined.then(|| self.arguments.clone());
         Ok(Some(target))
@@ -238,10 +236,40 @@ impl Inventory {
     }
 }
 
+/// Whether the member that a machine config is for has started. The Secret may still name an earlier member of its machine.
+fn has_started_its_member(config: &Secret) -> bool {
+    let said = |key: &str| config.annotations().get(key);
+    let started = said(names::ANNOTATION_KEEPS_DATA_OF);
+    started.is_some() && started == said(names::ANNOTATION_MEMBER)
+}
+
 /// Asks the person at the terminal. Returns the answer, which is empty if there is nobody.
 pub(super) fn ask(question: &str) -> io::Result<String> {
     write!(io::stderr(), "{} ", super::printable(question))?;
     let mut answer = String::new();
     io::stdin().lock().take(1024).read_line(&mut answer)?;
     Ok(answer.trim().to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// Otherwise `deliver` refuses a machine that was reinstalled for a restore or a repair.
+    #[test]
+    fn a_machine_with_a_new_member_has_not_joined() {
+        let has_started = |member: &str| {
+            let annotations = json!({
+                names::ANNOTATION_MEMBER: member,
+                names::ANNOTATION_KEEPS_DATA_OF: "cp-1",
+            });
+            let config = json!({"metadata": {"annotations": annotations}});
+            has_started_its_member(&serde_json::from_value(config).unwrap())
+        };
+        assert!(has_started("cp-1"));
+        assert!(!has_started("cp-1_4"));
+        assert!(!has_started_its_member(&Secret::default()));
+    }
 }

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
-use seedbed::objects::names::ANNOTATION_KEEPS_DATA_OF;
+use seedbed::objects::names::ANNOTATION_MEMBER;
 use serde_json::{Value, json};
 use testbed::machine::Machine;
 use testbed::s3::S3;
@@ -150,9 +150,10 @@ fn a_backup_comes_back_on_running_machines_and_after_the_loss_of_machines_and_se
             block_until(&format!("a new member for {name}"), LIMIT, || {
                 let slots = cluster.etcd_status()?["ledger"]["slots"].clone();
                 let mut slots = slots.as_array().into_iter().flatten();
-                ensure!(slots.any(|slot| slot["machine"] == name && slot["started"] == false));
+                let slot = slots.find(|slot| slot["machine"] == name && slot["started"] == false);
+                let member = &slot.context("it has no new member")?["name"];
                 let secret = stage.get("secret", &format!("backed-up-{name}"))?;
-                ensure!(secret["metadata"]["annotations"][ANNOTATION_KEEPS_DATA_OF].is_null());
+                ensure!(secret["metadata"]["annotations"][ANNOTATION_MEMBER] == *member);
                 stage.provision("backed-up", name, machine.address())
             })?
             .boot()
