@@ -17,7 +17,7 @@ group user-data   oracles   cloud_init_schema ignition_schema machine_config_for
 group kubeadm     oracles   kubeadm_pki kubeadm_cas kubeadm_files kubeadm_import kubeadm_objects kubeadm_workers kubeadm_patches strategic_merge yaml_scalars kubeadm_versions kubeadm_random known_flags configuration_types setting_rules
 group seed        seed      crd_admission lease chart workload_apply operator_seed operator_seed_faults proxies status_cli plan_cli diff_cli etcd_keyspaces join_security backups
 group formats     formats
-group testbed     machines  testbed_selftest testbed_interrupt testbed_machines
+group testbed     machines  testbed_selftest testbed_ready_made testbed_interrupt testbed_machines
 group machines    machines  machine_config_boots
 group e2e         e2e
 group image       machines  image_build

@@ -66,7 +66,8 @@ fn a_cluster_upgrades_itself_to_the_next_minor_release() {
         rootfs::write_images(&software, &images)?;
         for server in &site.servers.servers {
             fs::copy(&images, server.file("/srv/older.tar"))?;
-            fs::copy(&software.images.kubernetes, server.file("/usr/bin/kubelet"))?;
+            let kubelet = testbed::build::of_release("kubelet", older)?;
+            fs::copy(kubelet, server.file("/usr/bin/kubelet"))?;
         }
         let [init, _] = commands_of_the_readme()?;
         let as_older =

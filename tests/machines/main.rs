@@ -20,4 +20,5 @@ mod machine_config_boots;
 mod release_build;
 mod testbed_interrupt;
 mod testbed_machines;
+mod testbed_ready_made;
 mod testbed_selftest;

@@ -76,6 +76,9 @@ enum Action {
         /// first time.
         #[arg(long)]
         upgrade: bool,
+        /// Take Kubernetes and Helm from this source, or compile them. By default, the first source that can be reached.
+        #[arg(long, conflicts_with = "upgrade")]
+        from: Option<build::Source>,
     },
     /// Measure how fast, frugal and small Seedbed is (with --release).
     Bench(bench::Arguments),
@@ -102,7 +105,11 @@ pub fn run() -> Result<()> {
         Action::Logs { log } => logs(&name, log.as_deref()),
         Action::Kubectl { arguments } => kubectl(&name, &arguments),
         Action::Paths => paths(&name),
-        Action::Demo { once, upgrade } => demo::demo(&name, once, upgrade),
+        Action::Demo {
+            once,
+            upgrade,
+            from,
+        } => demo::demo(&name, once, upgrade, from),
         Action::Bench(arguments) => bench::bench(&arguments),
     }
 }

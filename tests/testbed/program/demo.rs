@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
+use testbed::build::Source;
 use testbed::machine::Machine;
 use testbed::progress::{self, say};
 use testbed::release::Replica;
@@ -42,6 +43,7 @@ impl Story {
     /// With `upgrade`, machines begin with an older release, which takes many minutes to build.
     fn new(upgrade: bool) -> Result<Self> {
         let mut object = example::with_agents(CONTROL_PLANE)?;
+        object["spec"]["version"] = json!(format!("v{}", Component::Kubernetes.version()?));
         if !upgrade {
             let argument = json!({"name": "event-ttl", "value": "2h"});
             return Ok(Self {
@@ -78,23 +80,29 @@ impl Parts {
     }
 
     /// The components to build, the quickest first.
-    fn programs(&self) -> &'static [Component] {
-        use Component::{Containerd, Coredns, Etcd, Helm, Kubernetes};
-        match self {
+    fn programs(&self) -> Result<Vec<Component>> {
+        use Component::{Containerd, Coredns, Helm, Kubernetes};
+        let etcd = Component::etcd()?;
+        Ok(match self {
             Self::Machines | Self::Existing { machines: true, .. } => {
-                &[Containerd, Etcd, Coredns, Helm, Kubernetes]
+                vec![Containerd, etcd, Coredns, Helm, Kubernetes]
             }
-            Self::SeedOnly => &[Etcd, Helm, Kubernetes],
-            Self::Existing { .. } => &[Helm, Kubernetes],
-        }
+            Self::SeedOnly => vec![etcd, Helm, Kubernetes],
+            Self::Existing { .. } => vec![Helm, Kubernetes],
+        })
     }
 }
 
 /// Runs the demo. With `once`, it takes everything down at the end instead of waiting for Ctrl-C. With `upgrade`, machines
 /// begin with an older release of Kubernetes.
-pub fn demo(name: &str, once: bool, upgrade: bool) -> Result<()> {
+pub fn demo(name: &str, once: bool, upgrade: bool, from: Option<Source>) -> Result<()> {
     let parts = parts()?;
-    build::ensure_all(parts.programs())?;
+    // An upgrade needs two releases that follow each other, which only Go has.
+    let from = from.or(upgrade.then_some(Source::Go));
+    for component in [Component::Helm, Component::Kubernetes] {
+        build::prefer_ready_made(component, from)?;
+    }
+    build::ensure_all(&parts.programs()?)?;
     if matches!(parts, Parts::SeedOnly) && std::env::var_os(CONTAINED).is_none() {
         return contain();
     }
@@ -257,7 +265,17 @@ fn tell(installation: &Installation, story: &Story) -> Result<()> {
              and see which machine is next, and what clients notice:\n  \
              seedbed plan {CONTROL_PLANE} -n {NAMESPACE}\n"
         );
-        println!("A shell on a machine: {} shell cp-1", own_command()?);
+        let own = own_command()?;
+        let kill = |machine: &str| format!("{own} shell {machine} systemctl poweroff -ff");
+        println!(
+            "Kill a machine, and see what Seedbed makes of it:\n  {}\n  \
+             seedbed status {CONTROL_PLANE} -n {NAMESPACE}\n\n\
+             Kill another, which loses quorum, and restore the cluster from the last one:\n  {}\n  \
+             seedbed restore {CONTROL_PLANE} -n {NAMESPACE}\n",
+            kill("cp-1"),
+            kill("cp-2")
+        );
+        println!("A shell on a machine: {own} shell cp-1");
     }
     println!("The operator's log:   {} logs seedbed-0\n", own_command()?);
     Ok(())

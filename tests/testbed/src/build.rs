@@ -8,8 +8,10 @@ use sha2::{Digest, Sha256};
 
 use super::{cache, progress};
 
+mod ready_made;
 mod releases;
 
+pub use ready_made::{Offer, Source, first_available, prefer_ready_made};
 pub use releases::{OLDER_RELEASES, kubeadm_of, kubelet_called, of_release};
 
 /// Binaries that are built from a Go module under `tests/testbed/go/`.
@@ -132,8 +134,28 @@ impl Component {
         }
     }
 
-    /// The version as in its go.mod, without the `v`: for example `1.37.1`.
+    /// The names by which its programs are called.
+    fn programs(self) -> Vec<&'static str> {
+        match self.links() {
+            [] => self.binaries().iter().map(|(name, _)| *name).collect(),
+            links => links.to_vec(),
+        }
+    }
+
+    /// The etcd that goes with the Kubernetes in use.
+    pub fn etcd() -> Result<Self> {
+        let minor =
+            |of: Self| Ok::<_, anyhow::Error>(of.version()?.split('.').nth(1).map(str::to_owned));
+        // The kubelet alone is always built, from the release that the newer etcd is pinned for.
+        let is_own = minor(Self::Kubernetes)? == minor(Self::Kubelet)?;
+        Ok(if is_own { Self::Etcd } else { Self::Etcd36 })
+    }
+
+    /// The version as in its go.mod, or of what was taken ready-made, without the `v`: for example `1.37.1`.
     pub fn version(self) -> Result<String> {
+        if let Some((version, _)) = ready_made::taken(self) {
+            return Ok(version.to_owned());
+        }
         let file = self.source().join("go.mod");
         let text = std::fs::read_to_string(&file)
             .with_context(|| format!("cannot read {}", file.display()))?;
@@ -190,6 +212,9 @@ impl Component {
 
     /// The folder of this build in the cache, which may not exist yet.
     pub fn folder(self) -> Result<PathBuf> {
+        if let Some((_, folder)) = ready_made::taken(self) {
+            return Ok(folder);
+        }
         let version = self.version()?;
         let key = self.key(&version)?;
         Ok(cache::cache_dir()?

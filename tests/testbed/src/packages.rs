@@ -37,6 +37,9 @@ pub const MACHINES: [Program; 9] = [
 /// What tests need to check a machine config without a machine.
 pub const CLOUD_INIT: [Program; 1] = [program("cloud-init", "cloud-init")];
 
+/// What fetches the release files of other projects.
+pub const DOWNLOADS: [Program; 1] = [program("curl", "curl")];
+
 /// What opens a backup without Seedbed.
 pub const BACKUPS: [Program; 2] = [program("age", "age"), program("zstd", "zstd")];
 

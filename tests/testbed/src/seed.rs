@@ -92,7 +92,7 @@ impl Seed {
     pub fn start_blocking(state: &StateDir, options: &Options) -> Result<Self> {
         let programs = Programs {
             kubernetes: build::ensure(Component::Kubernetes)?,
-            etcd: build::ensure(Component::Etcd)?,
+            etcd: build::ensure(Component::etcd()?)?,
         };
         let progress = Progress::start("start the seed");
         // Another program may take a free port before it is used here.

@@ -17,13 +17,30 @@ use super::{
 /// Where the Go and C programs that go into images are on this machine.
 #[derive(Clone, Debug)]
 pub struct Programs {
-    /// The multi-call binary with all Kubernetes components.
+    /// The folder with the programs of Kubernetes, or with their multi-call binary.
     pub kubernetes: PathBuf,
     pub etcd: PathBuf,
     pub etcdctl: PathBuf,
     pub etcdutl: PathBuf,
     pub coredns: PathBuf,
     pub pause: PathBuf,
+}
+
+/// The name of the binary that runs the program of Kubernetes that it is called as.
+pub const MULTI_CALL: &str = "kubernetes";
+
+impl Programs {
+    /// The files that make up these programs of Kubernetes, by name, and the names of links to [`MULTI_CALL`].
+    pub fn kubernetes_files<'a>(
+        &self,
+        names: &'a [&'a str],
+    ) -> (Vec<(&'a str, PathBuf)>, &'a [&'a str]) {
+        let file = |name: &&'a str| (*name, self.kubernetes.join(name));
+        match self.kubernetes.join(MULTI_CALL).exists() {
+            true => (vec![file(&MULTI_CALL)], names),
+            false => (names.iter().map(file).collect(), &[]),
+        }
+    }
 }
 
 /// The tags of one Kubernetes release; see `kubeadm config images list`.
@@ -41,7 +58,8 @@ pub const REPOSITORY: &str = "registry.k8s.io";
 /// An image for test pods: a shell with the usual tools (busybox) and curl.
 pub const TOOLS_IMAGE: &str = "seedbed.dev/testbed/tools:1";
 
-const COMPONENTS: [&str; 4] = [
+/// The programs of Kubernetes that have images.
+pub const COMPONENTS: [&str; 4] = [
     "kube-apiserver",
     "kube-controller-manager",
     "kube-scheduler",
@@ -133,10 +151,13 @@ pub fn images(tags: &Tags) -> Vec<Image> {
 }
 
 fn layers(root: &Path, programs: &Programs) -> Result<BTreeMap<String, Layer>> {
-    let mut kubernetes =
-        base(Layer::default()).file("usr/local/bin/kubernetes", &programs.kubernetes);
-    for name in COMPONENTS {
-        kubernetes = kubernetes.symlink(&format!("usr/local/bin/{name}"), "kubernetes");
+    let mut kubernetes = base(Layer::default());
+    let (files, links) = programs.kubernetes_files(&COMPONENTS);
+    for (name, file) in files {
+        kubernetes = kubernetes.file(&format!("usr/local/bin/{name}"), file);
+    }
+    for name in links {
+        kubernetes = kubernetes.symlink(&format!("usr/local/bin/{name}"), MULTI_CALL);
     }
     let etcd = Layer::default()
         .file("usr/local/bin/etcd", &programs.etcd)

@@ -32,7 +32,7 @@ pub struct Software {
     pub containerd: PathBuf,
     pub containerd_shim: PathBuf,
     pub ctr: PathBuf,
-    /// What goes into images; the kubelet comes from the same multi-call binary.
+    /// What goes into images; the kubelet comes from the same release.
     pub images: content::Programs,
     pub tags: content::Tags,
 }
@@ -41,25 +41,17 @@ impl Software {
     /// The pinned versions, built if they are missing. Images have the tags that `kubeadm config images list` of the same
     /// release prints.
     pub fn built() -> Result<Self> {
-        let program = |name| build::program(Component::Kubernetes, name);
-        Self::of(
-            program("kubernetes")?,
-            &program("kubeadm")?,
-            Component::Etcd,
-        )
+        let kubeadm = build::program(Component::Kubernetes, "kubeadm")?;
+        Self::of(&kubeadm, Component::etcd()?)
     }
 
     /// The same for an older release of Kubernetes, such as `1.36.8`, whose build takes many minutes.
     pub fn of_release(version: &str) -> Result<Self> {
-        let program = |name| build::of_release(name, version);
-        Self::of(
-            program("kubernetes")?,
-            &program("kubeadm")?,
-            Component::Etcd36,
-        )
+        Self::of(&build::of_release("kubeadm", version)?, Component::Etcd36)
     }
 
-    fn of(kubernetes: PathBuf, kubeadm: &Path, etcd: Component) -> Result<Self> {
+    /// With the Kubernetes in the folder of this kubeadm.
+    fn of(kubeadm: &Path, etcd: Component) -> Result<Self> {
         use Component::{Containerd, Coredns};
         let images = content::Programs {
             etcd: build::program(etcd, "etcd")?,
@@ -67,7 +59,7 @@ impl Software {
             etcdutl: build::program(etcd, "etcdutl")?,
             coredns: build::program(Coredns, "coredns")?,
             pause: pause()?,
-            kubernetes,
+            kubernetes: kubeadm.parent().context("it has no folder")?.to_owned(),
         };
         Ok(Self {
             containerd: build::program(Containerd, "containerd")?,
@@ -142,10 +134,7 @@ const NODE_FILES: [(&str, &str, u32); 10] = [
 ];
 
 /// Links of a node: path, target. The kubelet is not enabled: the machine config does that.
-const NODE_LINKS: [(&str, &str); 5] = [
-    ("usr/bin/kubelet", "kubernetes"),
-    ("usr/bin/kubectl", "kubernetes"),
-    ("usr/bin/kubeadm", "kubernetes"),
+const NODE_LINKS: [(&str, &str); 2] = [
     (
         "etc/systemd/system/multi-user.target.wants/containerd.service",
         "/usr/lib/systemd/system/containerd.service",
@@ -225,12 +214,13 @@ fn base() -> Result<PathBuf> {
 }
 
 fn node(software: &Software) -> Result<PathBuf> {
-    let programs = [
-        ("usr/bin/kubernetes", &software.images.kubernetes),
-        ("usr/bin/containerd", &software.containerd),
-        ("usr/bin/containerd-shim-runc-v2", &software.containerd_shim),
-        ("usr/bin/ctr", &software.ctr),
-    ];
+    let names = ["kubelet", "kubectl", "kubeadm"];
+    let (mut programs, links) = software.images.kubernetes_files(&names);
+    programs.extend([
+        ("containerd", software.containerd.clone()),
+        ("containerd-shim-runc-v2", software.containerd_shim.clone()),
+        ("ctr", software.ctr.clone()),
+    ]);
     let mut key = vec![software.tags.pause_reference()];
     for (path, content, _) in NODE_FILES {
         key.extend([path.to_owned(), content.to_owned()]);
@@ -254,8 +244,12 @@ fn node(software: &Software) -> Result<PathBuf> {
         for (path, target) in NODE_LINKS {
             symlink(target, parent_made(folder, path)?)?;
         }
-        for (path, source) in &programs {
-            let file = parent_made(folder, path)?;
+        for name in links {
+            let link = parent_made(folder, &format!("usr/bin/{name}"))?;
+            symlink(content::MULTI_CALL, link)?;
+        }
+        for (name, source) in &programs {
+            let file = parent_made(folder, &format!("usr/bin/{name}"))?;
             fs::copy(source, &file).with_context(|| format!("copy {}", source.display()))?;
             fs::set_permissions(&file, fs::Permissions::from_mode(0o755))?;
         }

@@ -50,9 +50,12 @@ pub(super) fn build(base: &Path, software: &Software) -> Result<PathBuf> {
         stamp(base)?,
     ];
     key.extend(RECIPE.map(str::to_owned));
+    let (kubernetes, _) = programs.kubernetes_files(&content::COMPONENTS);
+    for (_, file) in kubernetes {
+        key.push(stamp(&file)?);
+    }
     for program in [
         &software.containerd,
-        &programs.kubernetes,
         &programs.etcd,
         &programs.etcdctl,
         &programs.etcdutl,
