@@ -193,7 +193,7 @@ fn the_image_is_pinned_and_runs_as_nobody() {
     // The chart sets no IDs, so that clusters can assign their own instead of the image's.
     let chart = read("charts/seedbed/templates/deployment.yaml");
     assert!(chart.contains("runAsNonRoot: true"));
-    for field in ["runAsUser", "runAsGroup", "fsGroup"] {
+    for field in ["runAsUser", "runAsGroup"] {
         assert!(!chart.contains(field), "{field}");
     }
 }

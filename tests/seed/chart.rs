@@ -72,7 +72,10 @@ fn the_operator_has_a_volume_and_lends_its_credentials_only_if_the_values_say_so
             .find(|object| object["kind"] == "Deployment");
         Ok(found.context("no Deployment")?["spec"]["template"]["spec"].take())
     };
-    ensure!(!pod(&[])?.to_string().to_lowercase().contains("backup"));
+    let plain = pod(&[])?;
+    ensure!(!plain.to_string().to_lowercase().contains("backup"));
+    // OpenShift assigns its own.
+    ensure!(plain["securityContext"]["fsGroup"].is_null());
     let pod = pod(&[
         "--set",
         "backup.volume.claimName=store,backup.ambientCredentialNamespaces={a,b}",
@@ -176,7 +179,7 @@ fn needed(place: Place) -> BTreeSet<Grant> {
 fn the_crds_are_those_of_config_crd() -> Result<()> {
     let objects = render(&[])?;
     let crds = of_kind(&objects, "CustomResourceDefinition");
-    ensure!(crds.len() == 3);
+    ensure!(crds.len() == 4);
     for crd in crds {
         let annotations = &crd["metadata"]["annotations"];
         ensure!(

@@ -232,11 +232,11 @@ async fn install_upgrade_uninstall(seed: &Seed) -> Result<()> {
     let crds = without
         .iter()
         .filter(|missing| matches!(missing, Missing::Crd { .. }));
-    ensure!(crds.count() == 3 && without.len() == 3, "{without:?}");
+    ensure!(crds.count() == 4 && without.len() == 4, "{without:?}");
 
     let notes = release.helm(&["upgrade", "sb", &chart(), "--reset-values"])?;
     ensure!(notes.contains("watches: seedbed-system"), "{notes}");
-    for crd in ["controlplanes", "etcdclusters", "nodepools"] {
+    for crd in ["controlplanes", "etcdclusters", "nodepools", "etcdrestores"] {
         let crd = format!("crd/{crd}.seedbed.dev");
         release.kubectl(&[
             "wait",
@@ -261,7 +261,7 @@ async fn install_upgrade_uninstall(seed: &Seed) -> Result<()> {
         release.names("deployments,roles,rolebindings,serviceaccounts,poddisruptionbudgets")?;
     ensure!(left.is_empty(), "left behind: {left:?}");
     let crds = release.kubectl(&["get", "crds", "--output=name"])?;
-    ensure!(crds.lines().count() == 3, "the CRDs must stay: {crds}");
+    ensure!(crds.lines().count() == 4, "the CRDs must stay: {crds}");
     Ok(())
 }
 
