@@ -30,6 +30,7 @@ const MOTD: &str = "/etc/motd.d/welcome";
 const DROP_IN: &str = "/etc/systemd/system/containerd.service.d/50-user.conf";
 
 #[test]
+#[ignore = "takes long: make soak"]
 fn files_and_reboots_reach_machines_that_run_and_one_that_was_away_joins_again() {
     stage::run_alone(|stage: &MachineStage| {
         let operator = stage.operator("seedbed-0")?;
