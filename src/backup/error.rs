@@ -35,6 +35,10 @@ pub(crate) enum Error {
         "none of the identities can decrypt it; give one whose public key was among the recipients"
     )]
     WrongIdentity,
+    #[error(
+        "backup {0} is not encrypted to this identity; give one whose public key was in spec.backup.recipients at the time"
+    )]
+    OtherRecipients(Name),
     #[error("it is not as age has encrypted it")]
     NotSealed,
     #[error("cannot compress or encrypt: {0}")]

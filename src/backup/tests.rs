@@ -159,7 +159,7 @@ async fn the_latest_is_the_newest_of_this_cluster_that_no_restore_has_taken() {
     };
     assert!(matches!(
         stranger.read(LATEST).await,
-        Err(Error::WrongIdentity)
+        Err(Error::OtherRecipients(_))
     ));
 }
 

@@ -363,6 +363,7 @@ fn unpack(
 fn of_file(error: Error, name: Name, file: File) -> Error {
     match error {
         Error::NotSealed => Error::Damaged(name, Damage::Altered(file)),
+        Error::WrongIdentity => Error::OtherRecipients(name),
         other => other,
     }
 }
