@@ -19,12 +19,16 @@ use super::seed::{self, Owner};
 use super::{printable, reason};
 use crate::backup::{self, File, LATEST, Manifest, Store};
 use crate::controllers::backups::{in_words, why_idle};
-use crate::crd::EtcdCluster;
+use crate::crd::{ControlPlane, EtcdCluster};
 use crate::domain::{parse_go_duration, rfc3339};
 use crate::kube_ext::guarded::Guarded;
 use crate::kube_ext::read::get_opt;
 use crate::objects::names;
 use crate::pki::{Ca, secret_names};
+
+const POLL: Duration = Duration::from_millis(250);
+/// Longest wait for the operator to read a change.
+const PASSING_ON: Duration = Duration::from_secs(60);
 
 /// Take, list, verify and download backups.
 ///
@@ -144,7 +148,24 @@ async fn open(cluster: &Cluster, args: &StoreArgs) -> Result<Store, Box<dyn Erro
     Ok(store.of(ca.as_ref().and_then(backup::Owner::of)))
 }
 
+/// Waits until the operator has passed the last change of a ControlPlane on to its EtcdCluster, which takes the backups.
+async fn passed_on(cluster: &Cluster) -> Result<(), Box<dyn Error>> {
+    let (client, namespace) = seed::connect(cluster.namespace.clone()).await?;
+    while let Some(object) = seed::find::<ControlPlane>(&client, &namespace, &cluster.name).await? {
+        let status = object.status.as_ref();
+        if status.and_then(|status| status.observed_generation) == object.metadata.generation {
+            break;
+        }
+        tokio::time::sleep(POLL).await;
+    }
+    Ok(())
+}
+
 async fn now(cluster: &Cluster, timeout: Duration) -> Result<String, Box<dyn Error>> {
+    let unread =
+        "the operator has not read the last change of the ControlPlane; see whether it runs";
+    let passed = tokio::time::timeout(timeout.min(PASSING_ON), passed_on(cluster)).await;
+    passed.map_err(|_| unread)??;
     let (client, etcd) = etcd_cluster(cluster).await?;
     let (namespace, name) = (etcd.namespace().unwrap_or_default(), etcd.name_any());
     if etcd.spec.backup.is_none() {
@@ -161,7 +182,7 @@ async fn now(cluster: &Cluster, timeout: Duration) -> Result<String, Box<dyn Err
     patched.map_err(|error| reason(&error))?;
     let answered = async {
         loop {
-            tokio::time::sleep(Duration::from_millis(250)).await;
+            tokio::time::sleep(POLL).await;
             let found = seed::find::<EtcdCluster>(&client, &namespace, &name).await?;
             let found = found.ok_or("the EtcdCluster has been deleted")?;
             // If somebody has asked after us, their backup will do.

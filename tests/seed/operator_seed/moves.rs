@@ -413,6 +413,12 @@ fn a_cluster_that_manages_itself_is_taken_over_while_it_is_down_and_given_back()
         let founding = inside.founded("prod").await?;
 
         inner.stop().await?;
+        let daily = json!({"spec": {"backup": {"schedule": "0 3 * * *"}}});
+        inside.patch::<ControlPlane>("prod", &daily).await?;
+        user.is_refused(
+            "backup now prod -n clusters --timeout 1s",
+            "has not read the last change",
+        )?;
         api.process.kill()?;
         etcd.process.kill()?;
         user.kubeconfig = seed;
