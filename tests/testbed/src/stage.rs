@@ -301,7 +301,19 @@ impl Installation {
         block_until(&format!("{condition} of {name}"), limit, || {
             let object = self.get("controlplane", name)?;
             let is_true = condition_of(&object, condition) == Some("True");
-            ensure!(is_true, "{:#}", object["status"]);
+            let mut all = object["status"]["conditions"]
+                .as_array()
+                .into_iter()
+                .flatten();
+            let said = all
+                .find(|found| found["type"] == condition)
+                .and_then(|found| found["message"].as_str());
+            ensure!(
+                is_true,
+                "{}\n{}",
+                said.unwrap_or("no status"),
+                object["status"]
+            );
             Ok(())
         })
     }

@@ -151,8 +151,11 @@ pub fn images(tags: &Tags) -> Vec<Image> {
 }
 
 fn layers(root: &Path, programs: &Programs) -> Result<BTreeMap<String, Layer>> {
-    let mut kubernetes = base(Layer::default());
     let (files, links) = programs.kubernetes_files(&COMPONENTS);
+    let mut kubernetes = base(match links {
+        [] => c_library(root)?,
+        _ => Layer::default(),
+    });
     for (name, file) in files {
         kubernetes = kubernetes.file(&format!("usr/local/bin/{name}"), file);
     }
@@ -190,6 +193,13 @@ fn base(layer: Layer) -> Layer {
         .text("etc/nsswitch.conf", "hosts: files dns\n")
 }
 
+/// What conda-forge's programs are linked against.
+fn c_library(root: &Path) -> Result<Layer> {
+    let [threads, resolver] =
+        ["libpthread.so.0", "libresolv.so.2"].map(|name| multiarch(&root.join("usr/lib"), name));
+    userland::layer(root, &[&threads?, &resolver?], &[])
+}
+
 /// What kube-proxy calls: iptables (nft variant, as every current distribution), nft, conntrack.
 pub fn packet_filter(root: &Path) -> Result<Layer> {
     let programs = [
@@ -223,16 +233,16 @@ fn tools(root: &Path) -> Result<Layer> {
     Ok(layer)
 }
 
-/// The folder `name` below the architecture's library folder, as an absolute path in the root.
+/// The file or folder `name` below the architecture's library folder, as an absolute path in the root.
 fn multiarch(lib: &Path, name: &str) -> Result<String> {
     for entry in std::fs::read_dir(lib)? {
         let entry = entry?;
-        if entry.path().join(name).is_dir() {
+        if entry.path().join(name).exists() {
             return Ok(format!(
                 "/usr/lib/{}/{name}",
                 entry.file_name().to_string_lossy()
             ));
         }
     }
-    anyhow::bail!("no folder {name} below {}", lib.display())
+    anyhow::bail!("no {name} below {}", lib.display())
 }
