@@ -254,7 +254,7 @@ fn all_have(
     cluster.wait_ready()?;
     wait_idle(cluster, LIMIT)?;
     for machine in machines {
-        let found = config_maps(cluster, machine)?;
+        let found = block_until("an answer", LIMIT, || config_maps(cluster, machine))?;
         ensure!(found == *wanted, "{} has {found:?}", machine.name());
     }
     Ok(())

@@ -163,9 +163,14 @@ fn a_full_database_is_repaired_or_its_quota_is_named_and_backups_go_on() {
         user.fails("backup list state", "on the operator's volume")?;
         assert_eq!(entries(&volume)?, ["full"]);
 
-        let restoring = json!({"metadata": {"annotations": {"seedbed.dev/restoring": "test"}}});
-        space.raw_patch("EtcdCluster", "state", &restoring).await?;
-        user.fails("backup now state", "it is being restored")?;
+        let pause = |paused| json!({"spec": {"paused": paused}});
+        space
+            .raw_patch("EtcdCluster", "state", &pause(true))
+            .await?;
+        user.fails("backup now state", "it is paused")?;
+        space
+            .raw_patch("EtcdCluster", "state", &pause(false))
+            .await?;
         space.delete::<EtcdCluster>("state").await?;
         until("the metric to go", async || {
             ensure!(!operator.get("/metrics").await?.1.contains("name=\"state\""));

@@ -89,6 +89,11 @@ impl Machine {
         let manifest = below(&format!("/etc/kubernetes/manifests/{component}.yaml"));
         let pod: Value = serde_saphyr::from_str(&fs::read_to_string(manifest)?)?;
         let command = pod["spec"]["containers"][0]["command"].as_array().cloned();
+        // Members share the network namespace. The address that stands in for loopback is not in their certificates.
+        let local = match component {
+            "etcd" => address.replacen("198", "127", 1),
+            _ => address.clone(),
+        };
         let here = |argument: &Value| {
             let text = argument.as_str().unwrap_or_default();
             text.replace(
@@ -99,11 +104,7 @@ impl Machine {
                 "=/var/lib/etcd",
                 &format!("={}/var/lib/etcd", folder.display()),
             )
-            // Members share the network namespace.
-            .replace(
-                "//127.0.0.1:23",
-                &format!("//{}:23", address.replacen("198", "127", 1)),
-            )
+            .replace("//127.0.0.1:23", &format!("//{local}:23"))
         };
         let mut arguments: Vec<String> = command.context("no command")?.iter().map(here).collect();
         ensure!(arguments.remove(0) == component);
