@@ -180,7 +180,7 @@ spec:
                       maxLength: 253
                       minLength: 1
                       type: string
-                    maxItems: 128
+                    maxItems: 512
                     type: array
                     x-kubernetes-list-type: atomic
                     x-kubernetes-validations:
@@ -656,12 +656,12 @@ spec:
                       rule: self.matches('^[a-z0-9]+(([._]|__|-+)[a-z0-9]+)*(:[0-9]{1,5})?(/[a-z0-9]+(([._]|__|-+)[a-z0-9]+)*)*$')
                   imageTag:
                     description: "Tag of the image. Default: what kubeadm of this version uses."
-                    maxLength: 128
+                    maxLength: 200
                     minLength: 1
                     type: string
                     x-kubernetes-validations:
-                    - message: "imageTag must be a tag such as 3.7.0-0: letters, digits, '_', '.' and '-'"
-                      rule: self.matches('^[A-Za-z0-9_][A-Za-z0-9_.-]*$')
+                    - message: "imageTag must be a tag such as 3.7.0-0: at most 128 letters, digits, '_', '.' and '-', and optionally @sha256: and a digest"
+                      rule: self.matches('^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}(@sha256:[0-9a-f]{64})?$')
                 type: object
               endpoint:
                 description: "Address at which clients reach the API: a load balancer, virtual IP or DNS name (kubeadm\n`controlPlaneEndpoint`). Optional if the inventory has only one machine."
@@ -893,12 +893,12 @@ spec:
                       rule: self.matches('^[a-z0-9]+(([._]|__|-+)[a-z0-9]+)*(:[0-9]{1,5})?(/[a-z0-9]+(([._]|__|-+)[a-z0-9]+)*)*$')
                   imageTag:
                     description: "Stacked: tag of the etcd image. Default: what kubeadm of this version uses."
-                    maxLength: 128
+                    maxLength: 200
                     minLength: 1
                     type: string
                     x-kubernetes-validations:
-                    - message: "imageTag must be a tag such as 3.7.0-0: letters, digits, '_', '.' and '-'"
-                      rule: self.matches('^[A-Za-z0-9_][A-Za-z0-9_.-]*$')
+                    - message: "imageTag must be a tag such as 3.7.0-0: at most 128 letters, digits, '_', '.' and '-', and optionally @sha256: and a digest"
+                      rule: self.matches('^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}(@sha256:[0-9a-f]{64})?$')
                   nodeLoss:
                     description: "Stacked: when and how to remove a lost member."
                     properties:
@@ -924,7 +924,7 @@ spec:
                       maxLength: 253
                       minLength: 1
                       type: string
-                    maxItems: 64
+                    maxItems: 512
                     type: array
                     x-kubernetes-list-type: atomic
                     x-kubernetes-validations:
@@ -936,7 +936,7 @@ spec:
                       maxLength: 253
                       minLength: 1
                       type: string
-                    maxItems: 64
+                    maxItems: 512
                     type: array
                     x-kubernetes-list-type: atomic
                     x-kubernetes-validations:
@@ -968,6 +968,26 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              ignoreChecks:
+                description: "Checks of arguments, settings and patches that only warn. A refusal names its check, unless that guards quorum,\nidentity or other tenants. Default none."
+                items:
+                  description: A check of arguments, settings or patches. Checks that guard quorum, identity or other tenants have no name.
+                  enum:
+                  - FlagNames
+                  - FlagValues
+                  - FeatureGates
+                  - FlagCombinations
+                  - ReservedFlags
+                  - Mounts
+                  - Ports
+                  - Settings
+                  - PatchedPods
+                  - PatchedFlags
+                  - UnusedPatches
+                  type: string
+                maxItems: 32
+                type: array
+                x-kubernetes-list-type: atomic
               imageRepository:
                 description: Repository of the images. Default `registry.k8s.io`.
                 maxLength: 255

@@ -324,6 +324,26 @@ spec:
                 maxItems: 128
                 type: array
                 x-kubernetes-list-type: atomic
+              ignoreChecks:
+                description: "Checks of arguments, settings and patches that only warn. A refusal names its check, unless that guards quorum,\nidentity or other tenants. Default none."
+                items:
+                  description: A check of arguments, settings or patches. Checks that guard quorum, identity or other tenants have no name.
+                  enum:
+                  - FlagNames
+                  - FlagValues
+                  - FeatureGates
+                  - FlagCombinations
+                  - ReservedFlags
+                  - Mounts
+                  - Ports
+                  - Settings
+                  - PatchedPods
+                  - PatchedFlags
+                  - UnusedPatches
+                  type: string
+                maxItems: 32
+                type: array
+                x-kubernetes-list-type: atomic
               imageRepository:
                 description: Repository of the image. Default `registry.k8s.io`.
                 maxLength: 255
@@ -334,12 +354,12 @@ spec:
                   rule: self.matches('^[a-z0-9]+(([._]|__|-+)[a-z0-9]+)*(:[0-9]{1,5})?(/[a-z0-9]+(([._]|__|-+)[a-z0-9]+)*)*$')
               imageTag:
                 description: Tag of the image. Default `<version>-0`.
-                maxLength: 128
+                maxLength: 200
                 minLength: 1
                 type: string
                 x-kubernetes-validations:
-                - message: "imageTag must be a tag such as 3.7.0-0: letters, digits, '_', '.' and '-'"
-                  rule: self.matches('^[A-Za-z0-9_][A-Za-z0-9_.-]*$')
+                - message: "imageTag must be a tag such as 3.7.0-0: at most 128 letters, digits, '_', '.' and '-', and optionally @sha256: and a digest"
+                  rule: self.matches('^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}(@sha256:[0-9a-f]{64})?$')
               kubelet:
                 description: Kubelets of the machines.
                 properties:
@@ -868,7 +888,7 @@ spec:
                   maxLength: 253
                   minLength: 1
                   type: string
-                maxItems: 64
+                maxItems: 512
                 type: array
                 x-kubernetes-list-type: atomic
                 x-kubernetes-validations:
@@ -962,7 +982,7 @@ spec:
                   maxLength: 253
                   minLength: 1
                   type: string
-                maxItems: 64
+                maxItems: 512
                 type: array
                 x-kubernetes-list-type: atomic
                 x-kubernetes-validations:

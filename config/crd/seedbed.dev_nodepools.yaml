@@ -107,6 +107,26 @@ spec:
                     - message: timeout must be a duration of 1s to 24h in hours, minutes and seconds such as 24h, 15m or 1h30m
                       rule: self.matches('^([0-9]{1,6}h)?([0-9]{1,8}m)?([0-9]{1,9}s)?$') && duration(self) >= duration('1s') && duration(self) <= duration('24h')
                 type: object
+              ignoreChecks:
+                description: "Checks of arguments, settings and patches that only warn. A refusal names its check, unless that guards quorum,\nidentity or other tenants. Those of the ControlPlane apply, too. Default none."
+                items:
+                  description: A check of arguments, settings or patches. Checks that guard quorum, identity or other tenants have no name.
+                  enum:
+                  - FlagNames
+                  - FlagValues
+                  - FeatureGates
+                  - FlagCombinations
+                  - ReservedFlags
+                  - Mounts
+                  - Ports
+                  - Settings
+                  - PatchedPods
+                  - PatchedFlags
+                  - UnusedPatches
+                  type: string
+                maxItems: 32
+                type: array
+                x-kubernetes-list-type: atomic
               kubelet:
                 description: Kubelets of the machines.
                 properties:

@@ -26,7 +26,7 @@ pub(super) struct Objects {
 
 /// Problems by object.
 #[derive(Debug)]
-pub(super) struct Unresolved(Vec<(String, Vec<Problem>)>);
+pub(super) struct Unresolved(pub(super) Vec<(String, Vec<Problem>)>);
 
 impl std::error::Error for Unresolved {}
 

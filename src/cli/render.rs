@@ -5,6 +5,7 @@
 
 mod change;
 pub(super) mod files;
+mod ignored;
 mod output;
 pub(super) mod pki_folder;
 
@@ -76,13 +77,19 @@ const PLACEHOLDER: &str = "render.placeholdertoken";
 
 /// Renders the objects, and prints what was written.
 pub(super) fn render(args: &Render, out: &mut impl Write) -> Result<(), Box<dyn Error>> {
-    let objects = objects::resolve(&manifest::read(&args.manifests.files)?)?;
+    let manifest = manifest::read(&args.manifests.files)?;
+    let objects = objects::resolve(&manifest)?;
     let output = Output::open(&args.output, names(&objects))?;
     let pki_path = args.pki.clone().unwrap_or_else(|| args.output.join(PKI));
     let (pki, now) = (PkiFolder::open(&pki_path)?, Clock::system().now());
     let token: Token = PLACEHOLDER.parse()?;
     let rendered = machines::render(&objects, |of| pki.complete(of, now), Some(&token))?;
-    let warned = warned(&objects, &rendered);
+    let mut warned = warned(&objects, &rendered);
+    let again =
+        |objects: &Objects| machines::render(objects, |of| pki.complete(of, now), Some(&token));
+    for warning in ignored::warnings(&manifest, |objects| again(objects).err()) {
+        warned += &format!("warning: {warning}\n");
+    }
     let is_alone = rendered.len() == 1;
     let rendered = rendered.into_iter().map(|object| placed(object, is_alone));
     let rendered = rendered.collect::<Result<Vec<_>, _>>()?;

@@ -153,6 +153,11 @@ pub struct EtcdClusterSpec {
     /// Backups, with the keys that make them usable. Default none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<super::Backup>,
+    /// Checks of arguments, settings and patches that only warn. A refusal names its check, unless that guards quorum,
+    /// identity or other tenants. Default none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 32))]
+    pub ignore_checks: Option<Vec<super::Check>>,
     /// Pause reconciliation of this object. Everything that exists stays. Default false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused: Option<bool>,

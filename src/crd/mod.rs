@@ -8,6 +8,7 @@
 mod addon;
 mod agent;
 mod backup;
+mod check;
 pub mod common;
 pub mod control_plane;
 pub mod control_plane_status;
@@ -29,6 +30,7 @@ mod worker_rollout;
 pub use addon::{Addon, AddonPolicy, AddonStatus};
 pub use agent::Agent;
 pub use backup::{Backup, BackupRetention, BackupS3, BackupStatus, BackupVolume};
+pub use check::Check;
 pub use common::*;
 pub use control_plane::*;
 pub use control_plane_status::*;

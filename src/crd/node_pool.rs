@@ -125,6 +125,11 @@ pub struct NodePoolSpec {
     /// How changes reach workers that run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<WorkerRollout>,
+    /// Checks of arguments, settings and patches that only warn. A refusal names its check, unless that guards quorum,
+    /// identity or other tenants. Those of the ControlPlane apply, too. Default none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 32))]
+    pub ignore_checks: Option<Vec<super::Check>>,
     /// Pause reconciliation of this object. Everything that exists stays. Default false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused: Option<bool>,

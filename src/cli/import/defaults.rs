@@ -144,6 +144,7 @@ pub(super) fn empty() -> ControlPlaneSpec {
         machine_config: None,
         rollout: None,
         backup: None,
+        ignore_checks: None,
         paused: None,
     }
 }

@@ -62,6 +62,7 @@ pub fn desired(
             agent: None,
             rollout: None,
             backup: spec.backup.clone(),
+            ignore_checks: spec.ignore_checks.clone(),
             paused: spec.paused,
         },
     );

@@ -113,3 +113,18 @@ fn a_patch_release_that_seedbed_does_not_know_gets_a_warning() {
     let wanted = "spec.version: v1.35.99 is newer than this release of Seedbed knows";
     assert_warns(json!({"version": "v1.35.99"}), &[wanted]);
 }
+
+#[test]
+fn what_an_ignored_check_finds_is_a_warning() {
+    assert_warns(
+        json!({
+            "scheduler": {"extraArgs": [{"name": "vendor-flag", "value": "1"}]},
+            "patches": [patch("kube-scheduler", "dnsPolicy: Vendor")],
+            "ignoreChecks": ["FlagNames", "PatchedPods", "Ports"],
+        }),
+        &[
+            "ControlPlane prod: spec.scheduler.extraArgs[0].name: \"vendor-flag\" is not a flag",
+            "spec.patches[0]: cannot be applied to the manifest of kube-scheduler: spec.dnsPolicy",
+        ],
+    );
+}

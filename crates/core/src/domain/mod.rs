@@ -12,6 +12,7 @@ mod etcd;
 mod etcd_id;
 mod failure_domains;
 mod hash;
+mod ignored_checks;
 mod json;
 mod keyspace;
 mod kubelet_source;
@@ -40,6 +41,7 @@ pub use etcd::{
 pub use etcd_id::{ClusterId, EtcdIdError, MemberId};
 pub use failure_domains::{neighbours, spread};
 pub use hash::{hex, sha256_hex};
+pub(crate) use ignored_checks::IgnoredChecks;
 pub use json::{depth, elements, json_len, list_items, values, weight};
 pub use keyspace::{
     Access, AccessCall, AccessQuestion, COMPACTION_KEY, Grant, Keyspace, Permission, ROOT,

@@ -15,7 +15,7 @@ use super::{depth, json_len, untrusted};
 /// One document of a patch, parsed.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Patch {
-    /// Its path in the spec, such as `spec.patches[0]`.
+    /// Its path in the spec, such as `spec.patches[0]`, followed by the checks that the spec ignores.
     pub path: String,
     /// What it changes.
     pub target: PatchTarget,

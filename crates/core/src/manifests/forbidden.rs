@@ -3,7 +3,7 @@
 
 use k8s_openapi::api::core::v1::EnvVar;
 
-use crate::crd::{Arg, PatchTarget};
+use crate::crd::{Arg, Check, PatchTarget};
 use crate::domain::show;
 use crate::machine::STATIC_PODS;
 
@@ -66,6 +66,21 @@ pub struct ForbiddenArg {
     pub harmless: Option<bool>,
     /// What it would break, and what to set instead. Continues "must not be set: ".
     pub why: &'static str,
+}
+
+impl ForbiddenArg {
+    /// The check that refuses it. `None`: it guards etcd's members and data, who a machine is, or the other tenants of an etcd
+    /// that may be shared.
+    pub(crate) fn check(&self, shares_etcd: bool) -> Option<Check> {
+        let is_named = match self.owner {
+            ArgOwner::ApiServer if self.name.starts_with("etcd-") => !shares_etcd,
+            ArgOwner::ApiServer => !matches!(self.name, "advertise-address" | "secure-port"),
+            ArgOwner::ControllerManager | ArgOwner::Scheduler => true,
+            ArgOwner::Etcd => false,
+            ArgOwner::Kubelet => self.name == "config-dir",
+        };
+        is_named.then_some(Check::ReservedFlags)
+    }
 }
 
 const MEMBERSHIP: &str =

@@ -8,7 +8,7 @@ use super::faults::Fault;
 use super::flag_texts::unfit_text;
 use super::flag_values::{pairs, wanted};
 use super::{ArgOwner, parse_go_bool};
-use crate::crd::Arg;
+use crate::crd::{Arg, Check};
 use crate::domain::{is_label_value, is_qualified_name, show};
 use crate::versions::{self, UnknownFlag};
 
@@ -118,6 +118,15 @@ pub(crate) fn flag_faults(owner: ArgOwner, minor: u32, arg: &Arg) -> Vec<Fault> 
         _ => Vec::new(),
     });
     faults
+}
+
+/// The check that finds this fault of the flag `name`.
+pub(crate) fn flag_check(name: &str, fault: &Fault) -> Check {
+    match (name, fault.part.as_str()) {
+        (_, ".name") => Check::FlagNames,
+        (FEATURE_GATES, _) => Check::FeatureGates,
+        _ => Check::FlagValues,
+    }
 }
 
 fn old_name(name: &str, release: &str) -> Option<Fault> {

@@ -13,8 +13,8 @@ use super::forbidden::parse_go_bool;
 use super::patches::patched_configuration;
 use super::setting_rules::kubelet_faults;
 use super::settings::{Settings, overrides};
-use crate::crd::{Arg, PatchTarget};
-use crate::domain::{ControlPlane, EtcdCluster, Machine, Patch, Profile, Worker};
+use crate::crd::{Arg, Check, PatchTarget};
+use crate::domain::{ControlPlane, EtcdCluster, IgnoredChecks, Machine, Patch, Profile, Worker};
 use crate::machine::STATIC_PODS;
 use crate::versions::{ArgumentOrder, release, supported_minors};
 
@@ -131,12 +131,9 @@ fn check_patched(
         file,
         overrides: &[&shared, &own],
     });
-    match faults.first() {
-        None => Ok(()),
-        Some(fault) => Err(ManifestError::KubeletSettings {
-            fault: fault.to_string(),
-        }),
-    }
+    let first = faults.first().map(ToString::to_string);
+    let judged = IgnoredChecks::of(host.patches).judge(Check::Settings, first);
+    judged.map_err(|fault| ManifestError::KubeletSettings { fault })
 }
 
 /// The faults of the first of these machines whose kubelet does not start, each with its path below `spec`. Machines whose

@@ -51,7 +51,9 @@ pub use forbidden::{
     ArgOwner, ForbiddenArg, forbidden_arg, forbidden_env, parse_go_bool, rival_args,
     static_pods_fault,
 };
-pub(crate) use known_flags::{flag_faults, gate_faults, in_every_release, kubeadm_gate_fault};
+pub(crate) use known_flags::{
+    flag_check, flag_faults, gate_faults, in_every_release, kubeadm_gate_fault,
+};
 pub use kubeconfig::{
     Kubeconfig, KubeconfigCa, KubeconfigClient, bootstrap_kubeconfig, client_kubeconfig,
     cluster_info, kubeconfig,

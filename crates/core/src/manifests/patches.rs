@@ -24,8 +24,8 @@ use super::ManifestError;
 use super::forbidden::static_pods_fault;
 use super::known_flags::{gate_faults, in_every_release};
 use crate::bounds::Bound;
-use crate::crd::PatchTarget;
-use crate::domain::{Patch, PatchChange, json_len, show, unknown_fields, untrusted};
+use crate::crd::{Check, PatchTarget};
+use crate::domain::{IgnoredChecks, Patch, PatchChange, json_len, show, unknown_fields, untrusted};
 use crate::versions::misfits;
 
 pub use addon::{patched_daemon_set, patched_deployment};
@@ -45,6 +45,7 @@ pub(super) fn patched_configuration(
     minors: &[u32],
     starts_static_pods: bool,
 ) -> Result<Value, ManifestError> {
+    let ignored = IgnoredChecks::of(patches);
     let (bytes, limit) = (json_len(&config), Bound::KubeletConfigurationBytes.limit());
     if bytes > limit {
         return Err(ManifestError::KubeletConfigurationTooLarge { bytes, limit });
@@ -60,18 +61,19 @@ pub(super) fn patched_configuration(
                 ));
             }
             let fields = config.as_object().into_iter().flatten();
-            if let Some(misfit) = misfits(KIND, fields).first() {
-                return Err(format!("{}: {}", misfit.field, misfit.message));
-            }
+            let misfit = misfits(KIND, fields).into_iter().next();
+            let misfit = misfit.map(|misfit| format!("{}: {}", misfit.field, misfit.message));
+            ignored.judge(Check::Settings, misfit)?;
             let path = config["staticPodPath"].as_str().unwrap_or_default();
             if starts_static_pods && let Some(fault) = static_pods_fault(path) {
                 return Err(format!("staticPodPath: {fault}"));
             }
             let gates = config.get("featureGates");
-            match in_every_release(minors, |minor| gate_faults(minor, gates)).first() {
-                None => Ok(config.clone()),
-                Some(fault) => Err(format!("featureGates{}: {fault}", fault.part)),
+            for fault in in_every_release(minors, |minor| gate_faults(minor, gates)) {
+                let fault = format!("featureGates{}: {fault}", fault.part);
+                ignored.judge(Check::FeatureGates, Some(fault))?;
             }
+            Ok(config.clone())
         },
     )
 }
@@ -138,7 +140,7 @@ fn patched(
 
 fn refused(patch: &Patch, fault: String) -> ManifestError {
     ManifestError::Patch {
-        path: patch.path.clone(),
+        path: patch.field().to_owned(),
         target: patch.target,
         fault,
     }

@@ -312,7 +312,7 @@ impl<'a> KubeletOf<'a> {
             });
         }
         if let Some(patch) = self.patch_of(field) {
-            return Some(patch.path.clone());
+            return Some(patch.field().to_owned());
         }
         let is_given = self.shared.config.contains_key(field);
         is_given.then(|| "spec.kubelet.config".to_owned())

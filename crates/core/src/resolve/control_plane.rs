@@ -105,6 +105,12 @@ fn resolve_for(
     mut versions: Option<Versions>,
 ) -> Result<Resolved, Vec<Problem>> {
     let mut checker = Checker::default();
+    checker.ignore(object.spec.ignore_checks.as_ref());
+    checker.shares_etcd = object
+        .spec
+        .etcd
+        .iter()
+        .any(|etcd| etcd.cluster_ref.is_some());
     let mut resolved = control_plane(&mut checker, object, inputs, &mut versions);
     if let Some(control_plane) = &mut resolved {
         virtual_ip::complete(&mut checker, &object.spec, control_plane);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use kube::ResourceExt;
 
-use crate::crd::{self, Arg, CaKeysOnNodes, EtcdClusterSpec, EtcdSource, RolloutStrategy};
+use crate::crd::{self, Arg, CaKeysOnNodes, Check, EtcdClusterSpec, EtcdSource, RolloutStrategy};
 use crate::domain::{EtcdCluster, Machine, Problem, Rollout, show};
 use crate::manifests::{ArgOwner, etcd_machine_clash, parse_go_bool};
 use crate::objects::ledger;
@@ -27,6 +27,7 @@ pub fn resolve(
     contents: &ReferencedData,
 ) -> Result<EtcdCluster, Vec<Problem>> {
     let mut checker = Checker::default();
+    checker.ignore(object.spec.ignore_checks.as_ref());
     let resolved = cluster(&mut checker, object, contents);
     if let Some(found) = &resolved {
         let machines = found.machines.iter().chain(&found.spares);
@@ -37,7 +38,7 @@ pub fn resolve(
             .clone()
             .find_map(|one| etcd_machine_clash(found, one))
         {
-            checker.invalid(path, fault);
+            checker.fails(Check::Ports, path, fault);
         }
         fields::named_files_of_members(&mut checker, "spec", members, folder, machines);
         fields::apart_from_data(&mut checker, folder, members);

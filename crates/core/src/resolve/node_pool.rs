@@ -11,7 +11,7 @@ use kube::ResourceExt;
 
 pub use workers::is_control_plane;
 
-use crate::crd;
+use crate::crd::{self, Check};
 use crate::domain::{self, ControlPlane, Problem, show};
 use crate::manifests::{ArgOwner, parse_go_bool, unpatched_faults, worker_clash};
 use crate::objects::names;
@@ -49,6 +49,10 @@ pub fn resolve(
     inputs: &Inputs<'_>,
 ) -> Result<domain::NodePool, Vec<Problem>> {
     let mut checker = Checker::default();
+    checker.ignore(object.spec.ignore_checks.as_ref());
+    // The pool inherits the kubelet's settings, and with them what is wrong with these.
+    let inherited = inputs.control_plane.map(|found| &found.spec);
+    checker.ignore(inherited.and_then(|spec| spec.ignore_checks.as_ref()));
     let resolved = node_pool(&mut checker, object, inputs);
     if let Some(pool) = &resolved {
         check_kubelets(&mut checker, pool);
@@ -63,10 +67,14 @@ fn check_kubelets(checker: &mut Checker, pool: &domain::NodePool) {
         domain::Workers::Open { worker, .. } => std::slice::from_ref(worker),
     };
     for fault in unpatched_faults(&pool.cluster, workers) {
-        checker.invalid(format!("spec{}", fault.part), fault.to_string());
+        checker.fails(
+            Check::Settings,
+            format!("spec{}", fault.part),
+            fault.to_string(),
+        );
     }
     if let Some((path, fault)) = worker_clash(&pool.cluster, workers, kube_proxy_daemon_set) {
-        checker.invalid(path, fault);
+        checker.fails(Check::Ports, path, fault);
     }
 }
 

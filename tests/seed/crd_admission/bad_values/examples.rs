@@ -126,6 +126,7 @@ fn control_plane() -> Value {
         "network": {
             "dnsDomain": "cluster.local", "podCIDRs": ["10.244.0.0/16"], "serviceCIDRs": ["10.96.0.0/12"],
         },
+        "ignoreChecks": ["UnusedPatches"],
         "patches": patches(),
         "paused": false,
         "profile": "Standard",
@@ -148,6 +149,7 @@ fn etcd_cluster() -> Value {
         "machineConfig": machine_config(),
         "machines": [machine("etcd-1", "198.18.0.41")],
         "nodeLoss": node_loss(),
+        "ignoreChecks": ["UnusedPatches"],
         "patches": patches(),
         "paused": false,
         "rollout": {
@@ -170,6 +172,7 @@ fn node_pool() -> Value {
         "labels": {"disk": "ssd"},
         "machineConfig": machine_config(),
         "machines": [worker],
+        "ignoreChecks": ["UnusedPatches"],
         "patches": patches(),
         "paused": false,
         "replicas": 1,

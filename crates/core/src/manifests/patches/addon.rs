@@ -8,11 +8,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::pod_spec::{check, distinct, normalize};
+use super::pod_spec::{check, distinct, normalize, stays_itself};
 use super::validation::validate;
 use super::{patched, stays, typed};
-use crate::crd::PatchTarget;
-use crate::domain::{Patch, show};
+use crate::crd::{Check, PatchTarget};
+use crate::domain::{IgnoredChecks, Patch, show};
 use crate::manifests::ManifestError;
 
 /// Fields that an API server does not let anyone change, or that other objects rely on.
@@ -55,6 +55,7 @@ fn with_patches<T: Serialize + DeserializeOwned>(
     patches: &[Arc<Patch>],
     template: fn(&mut T) -> &mut PodTemplateSpec,
 ) -> Result<Value, ManifestError> {
+    let ignored = IgnoredChecks::of(patches);
     patched(object, target, patches, |rendered, value| {
         stays(rendered, value, &FIXED)?;
         let (mut before, mut after): (T, T) = (typed(rendered)?, typed(value)?);
@@ -62,7 +63,8 @@ fn with_patches<T: Serialize + DeserializeOwned>(
         let (Some(before), Some(spec)) = (before, spec) else {
             return Err("spec.template.spec is gone; keep it".to_owned());
         };
-        check(before, spec)?;
+        stays_itself(before, spec)?;
+        ignored.judge(Check::PatchedPods, check(before, spec).err())?;
         normalize(spec)?;
         // Server-side apply identifies a port by its number and protocol.
         let ports = spec
@@ -72,9 +74,9 @@ fn with_patches<T: Serialize + DeserializeOwned>(
         for port in ports.flatten() {
             port.protocol.get_or_insert_with(|| "TCP".to_owned());
         }
-        can_be_applied(spec)?;
+        ignored.judge(Check::PatchedPods, can_be_applied(spec).err())?;
         let mut value = serde_json::to_value(&after).map_err(|error| error.to_string())?;
-        validate(&value, Some(minor))?;
+        ignored.judge(Check::PatchedPods, validate(&value, Some(minor)).err())?;
         // Go omits these zeros, too.
         if let Some(fields) = value["spec"].as_object_mut() {
             fields.retain(|field, value| {

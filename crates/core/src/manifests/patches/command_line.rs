@@ -7,8 +7,8 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 use super::extra_args_only::reserved_change;
 use super::pod_spec::probes;
-use crate::crd::Arg;
-use crate::domain::{Cidr, show};
+use crate::crd::{Arg, Check};
+use crate::domain::{Cidr, IgnoredChecks, show};
 use crate::manifests::arg_needs::{election_fault, read_by, unconfigured_plugin};
 use crate::manifests::args::last_value;
 use crate::manifests::forbidden::{ArgOwner, rival_args};
@@ -18,20 +18,31 @@ use crate::manifests::volumes::Volumes;
 use crate::versions::flag_type;
 
 /// Checks that the component starts, and answers its probes and clients. `before` is its container without patches.
-pub(super) fn starts(owner: ArgOwner, before: &Container, after: &Container) -> Result<(), String> {
+pub(super) fn starts(
+    owner: ArgOwner,
+    before: &Container,
+    after: &Container,
+    ignored: &IgnoredChecks,
+) -> Result<(), String> {
     let (rendered, args) = (args(owner, before), args(owner, after));
-    let fault = rival(owner, &args)
-        .or_else(|| unconfigured_plugin(&args))
-        .or_else(|| file_fault(owner, &args, before, after))
-        .or_else(|| probes(after).find_map(|probe| unanswered(&args, before, after, probe)))
-        .or_else(|| match owner {
-            ArgOwner::ApiServer => bound_elsewhere(&args),
-            ArgOwner::ControllerManager => node_masks(&args),
-            ArgOwner::Etcd => member_fault(&rendered, &args),
-            ArgOwner::Scheduler | ArgOwner::Kubelet => None,
-        })
-        .or_else(|| reserved_change(owner, &rendered, &args));
-    fault.map_or(Ok(()), Err)
+    let together = rival(owner, &args).or_else(|| unconfigured_plugin(&args));
+    ignored.judge(Check::FlagCombinations, together)?;
+    ignored.judge(Check::Mounts, file_fault(owner, &args, before, after))?;
+    let probe = probes(after).find_map(|probe| unanswered(&args, before, after, probe));
+    ignored.judge(Check::Ports, probe)?;
+    match owner {
+        ArgOwner::ApiServer => ignored.judge(Check::Ports, bound_elsewhere(&args))?,
+        ArgOwner::ControllerManager => ignored.judge(Check::FlagCombinations, node_masks(&args))?,
+        ArgOwner::Etcd => {
+            let election = election_fault(&args).map(|(_, fault)| fault);
+            ignored.judge(Check::FlagCombinations, election)?;
+            ignored.judge(None, member_fault(&rendered, &args))?;
+        }
+        ArgOwner::Scheduler | ArgOwner::Kubelet => {}
+    }
+    // etcd keeps its tenants apart by their certificates.
+    let check = (owner != ArgOwner::Etcd).then_some(Check::PatchedFlags);
+    ignored.judge(check, reserved_change(owner, &rendered, &args))
 }
 
 /// Checks that the component takes the same words for flags and values as the other checks do. `minor` is its minor release.
@@ -149,11 +160,8 @@ fn node_masks(args: &[Arg]) -> Option<String> {
     Some(fault)
 }
 
-/// Why an etcd member does not start, or is not reached.
+/// Why an etcd member cannot listen, or is not reached.
 fn member_fault(rendered: &[Arg], args: &[Arg]) -> Option<String> {
-    if let Some((_, fault)) = election_fault(args) {
-        return Some(fault);
-    }
     let own = Listener::of(last_value(rendered, "initial-advertise-peer-urls")?)?.address;
     let loopback: IpAddr = match own {
         IpAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),

@@ -45,7 +45,7 @@ impl<'a> Outcome<'a> {
             let so_far = changed(self.before.clone(), &self.patches[..*count]);
             !so_far.is_ok_and(|value| holds(&value))
         });
-        Some(self.patches.get(index)?.path.clone())
+        Some(self.patches.get(index)?.field().to_owned())
     }
 }
 

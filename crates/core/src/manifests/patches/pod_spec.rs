@@ -15,17 +15,22 @@ use crate::manifests::env_source_faults;
 /// The fields of a probe that say how to probe.
 const HANDLERS: [&str; 4] = ["exec", "grpc", "httpGet", "tcpSocket"];
 
-/// Checks for what patches can break: the component's container, names that are missing or not unique, and alternatives
-/// that were merged together.
+/// Checks that the pod still has the component's container, at the address where others expect it.
+pub(super) fn stays_itself(rendered: &PodSpec, spec: &PodSpec) -> Result<(), String> {
+    component(rendered, spec)?;
+    if rendered.host_network == Some(true) && spec.host_network != Some(true) {
+        let fault = "hostNetwork has to stay true: others expect it at the machine's address";
+        return Err(format!("{fault}; leave it as it is"));
+    }
+    Ok(())
+}
+
+/// Checks for what patches can break: names that are missing or not unique, and alternatives that were merged together.
 ///
 /// # Errors
 /// What is wrong, and the fix.
 pub(super) fn check(rendered: &PodSpec, spec: &PodSpec) -> Result<(), String> {
     let own = component(rendered, spec)?;
-    if rendered.host_network == Some(true) && spec.host_network != Some(true) {
-        let fault = "hostNetwork has to stay true: others expect it at the machine's address";
-        return Err(format!("{fault}; leave it as it is"));
-    }
     let volumes = spec.volumes.iter().flatten();
     let names = distinct("volume name", volumes.clone().map(|volume| &*volume.name))?;
     for volume in volumes {

@@ -8,14 +8,14 @@ use k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
 use serde_json::Value;
 
 use super::command_line::{has_variable, starts, unambiguous, words};
-use super::pod_spec::{check, component, normalize};
+use super::pod_spec::{check, component, normalize, stays_itself};
 use super::validation::validate;
 use super::{patched, stays, typed};
-use crate::crd::Arg;
-use crate::domain::{Patch, show};
+use crate::crd::{Arg, Check};
+use crate::domain::{IgnoredChecks, Patch, show};
 use crate::manifests::ManifestError;
 use crate::manifests::forbidden::{ArgOwner, ForbiddenArg, forbidden_arg, forbidden_env};
-use crate::manifests::known_flags::{in_every_release, word_faults};
+use crate::manifests::known_flags::{flag_check, in_every_release, word_faults};
 
 /// Fields that refer to API objects. The kubelet refuses a static pod with any of them (`HasAPIObjectReference`).
 const REFERENCES: [&str; 17] = [
@@ -59,6 +59,7 @@ pub(in crate::manifests) fn patched_pod(
     kubernetes: Option<u32>,
     patches: &[Arc<Patch>],
 ) -> Result<Value, ManifestError> {
+    let ignored = &IgnoredChecks::of(patches);
     patched(
         serde_json::to_value(pod)?,
         owner.patch_target(),
@@ -73,49 +74,58 @@ pub(in crate::manifests) fn patched_pod(
             let (Some(rendered), Some(spec)) = (&pod.spec, &mut patched.spec) else {
                 return Err("spec is gone; keep it".to_owned());
             };
-            check(rendered, spec)?;
+            stays_itself(rendered, spec)?;
+            ignored.judge(Check::PatchedPods, check(rendered, spec).err())?;
             let (before, after) = (component(rendered, rendered)?, component(rendered, spec)?);
-            arguments(owner, before, after)?;
+            arguments(owner, before, after, ignored)?;
             unambiguous(owner, minor, after)?;
-            known(owner, minor, before, after)?;
+            known(owner, minor, before, after, ignored)?;
             if owner == ArgOwner::Etcd {
                 keeps_data(rendered, spec)?;
             }
             // A fault of the pod itself may be the reason that the component does not start, so it comes first.
-            let started = starts(owner, before, after);
+            let started = starts(owner, before, after, ignored);
             normalize(spec)?;
             let value = serde_json::to_value(&patched).map_err(|error| error.to_string())?;
-            validate(&value, kubernetes)?;
-            match reference(&value["spec"]) {
-                None => started.map(|()| value),
-                Some(field) => Err(format!(
+            ignored.judge(Check::PatchedPods, validate(&value, kubernetes).err())?;
+            let refers = reference(&value["spec"]).map(|field| {
+                format!(
                     "{field} refers to an object of the API, which a static pod cannot; use a file of \
-                 machineConfig.files and a hostPath volume"
-                )),
-            }
+                     machineConfig.files and a hostPath volume"
+                )
+            });
+            ignored.judge(Check::PatchedPods, refers)?;
+            started.map(|()| value)
         },
     )
 }
 
 /// Checks that patches neither add, change nor remove flags and variables that users must not set.
-fn arguments(owner: ArgOwner, before: &Container, after: &Container) -> Result<(), String> {
+fn arguments(
+    owner: ArgOwner,
+    before: &Container,
+    after: &Container,
+    ignored: &IgnoredChecks,
+) -> Result<(), String> {
     let (rendered, patched) = (flags(owner, before), flags(owner, after));
-    if let Some((flag, entry)) = patched
-        .iter()
-        .find(|(flag, _)| !rendered.contains_key(*flag))
-    {
-        return Err(format!("{} must not be set: {}", show(flag), entry.why));
+    // It is unknown here whether other control planes have their keys in the same etcd.
+    let check = |entry: &ForbiddenArg| entry.check(true);
+    for (flag, entry) in &patched {
+        if !rendered.contains_key(flag) {
+            let fault = format!("{} must not be set: {}", show(flag), entry.why);
+            ignored.judge(check(entry), Some(fault))?;
+        }
     }
-    if let Some((flag, entry)) = rendered
-        .iter()
-        .find(|(flag, _)| !patched.contains_key(*flag))
-    {
-        return Err(format!(
-            "{} must not be taken away: {}. To add arguments use extraArgs, or type JSON and path \
-             /spec/containers/0/command/-",
-            show(flag),
-            entry.why
-        ));
+    for (flag, entry) in &rendered {
+        if !patched.contains_key(flag) {
+            let fault = format!(
+                "{} must not be taken away: {}. To add arguments use extraArgs, or type JSON and path \
+                 /spec/containers/0/command/-",
+                show(flag),
+                entry.why
+            );
+            ignored.judge(check(entry), Some(fault))?;
+        }
     }
     for env in after.env.iter().flatten() {
         if let Some(entry) = forbidden_env(owner, env) {
@@ -135,6 +145,7 @@ fn known(
     minor: Option<u32>,
     before: &Container,
     after: &Container,
+    ignored: &IgnoredChecks,
 ) -> Result<(), String> {
     let rendered: Vec<&String> = words(before).collect();
     let mut all = words(after).peekable();
@@ -152,8 +163,10 @@ fn known(
             _ => whole.as_str(),
         };
         let faults = in_every_release(minor.as_slice(), |minor| word_faults(owner, minor, flag));
-        if let Some(fault) = faults.first() {
-            return Err(fault.to_string());
+        let name = flag.split('=').next().unwrap_or_default();
+        let name = owner.flag_name(name.trim_start_matches('-'));
+        for fault in faults {
+            ignored.judge(flag_check(&name, &fault), Some(fault.to_string()))?;
         }
     }
     Ok(())

@@ -275,7 +275,7 @@ fn only_workers_look_for_static_pods_elsewhere() {
 #[test]
 fn a_patch_with_a_value_of_another_type_is_named() {
     let error = patched(PatchType::Merge, "{maxPods: many}").unwrap_err();
-    let wanted = "maxPods: \"many\" is of another type than this field; write a whole number";
+    let wanted = "maxPods: \"many\" is of another type than this field; write a whole number (check Settings)";
     assert!(error.starts_with("spec.patches[0]: "), "{error}");
     assert!(error.ends_with(wanted), "{error}");
 }

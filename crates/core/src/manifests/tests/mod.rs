@@ -38,7 +38,7 @@ fn pair(name: &str) -> KeyPair {
     }
 }
 
-fn cluster() -> ClusterPki {
+pub(crate) fn cluster() -> ClusterPki {
     ClusterPki {
         ca: pair("ca").into(),
         etcd_ca: Some(pair("etcd-ca").into()),

@@ -33,7 +33,10 @@ fn a_merge_patch_of_containers_is_told_the_other_type() {
     let found = of_container(PatchType::Merge, "tty: true");
     assert!(found.ends_with("use type Strategic"), "{found}");
     let other = of_container(PatchType::Strategic, "image: null");
-    assert!(other.ends_with("has no image; add it"), "{other}");
+    assert!(
+        other.ends_with("has no image; add it (check PatchedPods)"),
+        "{other}"
+    );
 }
 
 #[test]

@@ -4,6 +4,7 @@ mod api_server;
 #[cfg(test)]
 mod port_tests;
 
+use crate::crd::Check;
 use crate::domain::{CaKeyPlacement, Component, ControlPlane, show};
 use crate::manifests::{
     ArgOwner, CA_CERTIFICATES, control_plane_clash, missing_file, parse_go_bool, sees,
@@ -55,7 +56,11 @@ fn signing_key(checker: &mut Checker, control_plane: &ControlPlane) {
              does not start; remove it, and Seedbed signs for kubelets",
             arg.name
         );
-        checker.invalid("spec.controllerManager.extraArgs", message);
+        checker.fails(
+            Check::FlagCombinations,
+            "spec.controllerManager.extraArgs",
+            message,
+        );
     }
 }
 
@@ -102,7 +107,7 @@ fn files(checker: &mut Checker, control_plane: &ControlPlane) {
                 show(&file),
                 owner.program()
             );
-            checker.invalid(format!("{path}.extraVolumes"), message);
+            checker.fails(Check::Mounts, format!("{path}.extraVolumes"), message);
         }
     }
     if let Some(members) = control_plane.etcd.stacked() {
@@ -133,7 +138,7 @@ fn listening(checker: &mut Checker, control_plane: &ControlPlane) {
         fields::listening(checker, path, (owner, args), machines, true);
     }
     if let Some((path, fault)) = control_plane_clash(control_plane, kube_proxy_daemon_set) {
-        checker.invalid(path, fault);
+        checker.fails(Check::Ports, path, fault);
     }
 }
 
@@ -151,7 +156,11 @@ fn leaders(checker: &mut Checker, control_plane: &ControlPlane) {
                 "leader-elect is false, with which all {count} of them work at the same time and against each other; \
                  remove it"
             );
-            checker.invalid(format!("{path}.extraArgs"), message);
+            checker.fails(
+                Check::FlagCombinations,
+                format!("{path}.extraArgs"),
+                message,
+            );
         }
     }
 }
@@ -183,7 +192,7 @@ mod tests {
         let found = problems(&json!({"apiServer": {"extraArgs": policy}}));
         let expected = "spec.apiServer.extraArgs: audit-policy-file names \"/etc/kubernetes/audit/policy.yaml\", which \
                         kube-apiserver cannot read on cp-1, because its pod does not mount it; add the file or its folder \
-                        to spec.apiServer.extraVolumes";
+                        to spec.apiServer.extraVolumes (check Mounts)";
         assert_eq!(found, [expected]);
         let config = args("config", "/etc/kubernetes/scheduler-config.yaml");
         let found = problems(&json!({"scheduler": {"extraArgs": config}}));
@@ -238,7 +247,7 @@ mod tests {
         let found = problems(&json!({"etcd": etcd("client-crl-file", "/srv/revoked.pem")}));
         let expected = "spec.etcd.extraArgs: client-crl-file names \"/srv/revoked.pem\", which etcd cannot read on cp-1, \
                         because its pod does not mount it; put it into /etc/kubernetes/pki/etcd, which is mounted, or mount \
-                        its folder by a patch with target etcd";
+                        its folder by a patch with target etcd (check Mounts)";
         assert_eq!(found, [expected]);
         let token = |folder: &str| format!("jwt,pub-key={folder}/a.pub,sign-method=RS256");
         let found = problems(&json!({"etcd": etcd("auth-token", &token("/srv"))}));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::crd;
-use crate::crd::PatchTarget;
+use crate::crd::{Check, PatchTarget};
 use crate::domain::{ApiServer, Component, ControlPlane, CoreDns, KubeProxy, Patch};
 use crate::manifests::{ArgOwner, kube_proxy_faults, unpatched_faults};
 use crate::resolve::fields;
@@ -64,11 +64,15 @@ pub fn kube_proxy(
 pub fn check_settings(checker: &mut Checker, control_plane: &ControlPlane) {
     let machines = control_plane.machines.iter().chain(&control_plane.spares);
     for fault in unpatched_faults(control_plane, machines) {
-        checker.invalid(format!("spec{}", fault.part), fault.to_string());
+        checker.fails(
+            Check::Settings,
+            format!("spec{}", fault.part),
+            fault.to_string(),
+        );
     }
     if !control_plane.kube_proxy.disabled {
         for fault in kube_proxy_faults(&control_plane.kube_proxy.config) {
-            checker.invalid("spec.kubeProxy.config", fault.to_string());
+            checker.fails(Check::Settings, "spec.kubeProxy.config", fault.to_string());
         }
     }
 }

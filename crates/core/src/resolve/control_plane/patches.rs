@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::crd::PatchTarget;
+use crate::crd::{Check, PatchTarget};
 use crate::domain::{ControlPlane, Patch};
 use crate::manifests::{ManifestError, cannot_apply};
 use crate::resolve::fields::Checker;
@@ -12,7 +12,7 @@ use crate::workload::{self, BuildError};
 /// Checks that every patch has something to change, and that patches for addons can be applied.
 pub fn check(checker: &mut Checker, control_plane: &ControlPlane) {
     for (path, fault) in idle(control_plane) {
-        checker.invalid(format!("{path}.target"), fault);
+        checker.fails(Check::UnusedPatches, format!("{path}.target"), fault);
     }
     let (proxy, dns) = (&control_plane.kube_proxy, &control_plane.core_dns);
     if proxy.patches.is_empty() && dns.patches.is_empty() {
@@ -57,5 +57,5 @@ fn of<'a>(
     fault: &'static str,
 ) -> impl Iterator<Item = (&'a str, &'static str)> {
     let patches = patches.iter().filter(move |patch| patch.target == target);
-    patches.map(move |patch| (&*patch.path, fault))
+    patches.map(move |patch| (patch.field(), fault))
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::crd::{self, Arg, HostPathMount, HostPathType};
+use crate::crd::{self, Arg, Check, HostPathMount, HostPathType};
 use crate::domain::{Component, ControlPlane, Kubelet, Profile, parse_go_duration, show};
 use crate::manifests::api_server_files::{
     ADMISSION, AUDIT_POLICY, AUTHENTICATION, ENCRYPTION, FOLDER, VOLUME,
@@ -184,7 +184,7 @@ pub fn check(checker: &mut Checker, control_plane: &ControlPlane) {
     if given("encryption-provider-config").is_some_and(|arg| arg.value.is_empty()) {
         let message = "encryption-provider-config is empty, with which API servers neither encrypt Secrets nor read those \
                        that profile Hardened has encrypted; remove it, or name a file of your own";
-        checker.invalid(path, message);
+        checker.fails(Check::FlagCombinations, path, message);
     }
     // Users who set one of these have decided about anonymous requests themselves.
     let is_decided = given("anonymous-auth").is_some() || given("authentication-config").is_some();
@@ -195,7 +195,7 @@ pub fn check(checker: &mut Checker, control_plane: &ControlPlane) {
              that in authentication-config instead",
             show(&issuer.value)
         );
-        checker.invalid(path, message);
+        checker.fails(Check::FlagCombinations, path, message);
     }
 }
 

@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::EnvVar;
 use super::known_flags::{is_flag_name, known_gates};
 use super::{Checker, absolute_path, allowed_args};
 use crate::bounds::Bound;
-use crate::crd::{self, Arg, HostPathMount};
+use crate::crd::{self, Arg, Check, HostPathMount};
 use crate::domain::{self, show};
 use crate::manifests::{ArgOwner, env_source_faults, overlay, static_pods_fault};
 use crate::versions::misfits;
@@ -213,7 +213,11 @@ pub fn free_form(
         }
     }
     for misfit in misfits(kind, &config) {
-        checker.invalid(format!("{path}.{}", misfit.field), misfit.message);
+        checker.fails(
+            Check::Settings,
+            format!("{path}.{}", misfit.field),
+            misfit.message,
+        );
     }
     let gates = config.get("featureGates");
     known_gates(checker, &format!("{path}.featureGates"), gates);

@@ -7,7 +7,7 @@ use super::{
     Checker, allowed_args, allowed_envs, args, directory, duration, env_vars, image_repository,
     image_tag, sans,
 };
-use crate::crd::{Arg, EtcdSource, NodeLoss};
+use crate::crd::{Arg, Check, EtcdSource, NodeLoss};
 use crate::domain::{EtcdMembers, is_below, show};
 use crate::manifests::{ArgOwner, election_fault};
 use crate::versions::{etcd_image, etcd_minor};
@@ -124,7 +124,7 @@ pub fn apart_from_data(checker: &mut Checker, certificates_dir: &str, members: &
 /// Refuses an election timeout with which etcd does not start.
 fn election(checker: &mut Checker, path: &str, args: &[Arg]) {
     if let Some((index, message)) = election_fault(args) {
-        checker.invalid(format!("{path}[{index}]"), message);
+        checker.fails(Check::FlagCombinations, format!("{path}[{index}]"), message);
     }
 }
 

@@ -4,7 +4,7 @@ use k8s_openapi::api::core::v1::EnvVar;
 
 use super::Checker;
 use super::known_flags::known_flag;
-use crate::crd::Arg;
+use crate::crd::{Arg, Check};
 use crate::domain::show;
 use crate::manifests::{ArgOwner, forbidden_arg, forbidden_env, rival_args};
 
@@ -13,7 +13,11 @@ pub fn allowed_args(checker: &mut Checker, path: &str, owner: ArgOwner, args: &[
     for (index, arg) in args.iter().enumerate() {
         if let Some(entry) = forbidden_arg(owner, arg) {
             let message = format!("{} must not be set: {}", flag(arg), entry.why);
-            checker.invalid(format!("{path}[{index}]"), message);
+            checker.fails(
+                entry.check(checker.shares_etcd),
+                format!("{path}[{index}]"),
+                message,
+            );
         } else if owner == ArgOwner::Kubelet && !is_one_word(&arg.value) {
             let message = format!(
                 "{} holds a space, a quote or a backslash, at which systemd splits the kubelet's \
@@ -28,7 +32,7 @@ pub fn allowed_args(checker: &mut Checker, path: &str, owner: ArgOwner, args: &[
     }
     for (index, why) in rival_args(owner, args) {
         let message = format!("{} {why}", args[index].name);
-        checker.invalid(format!("{path}[{index}]"), message);
+        checker.fails(Check::FlagCombinations, format!("{path}[{index}]"), message);
     }
 }
 

@@ -3,9 +3,11 @@
 use serde_json::Value;
 
 use super::Checker;
-use crate::crd::{Arg, FeatureGate};
+use crate::crd::{Arg, Check, FeatureGate};
 use crate::domain::Kubelet;
-use crate::manifests::{ArgOwner, flag_faults, gate_faults, in_every_release, kubeadm_gate_fault};
+use crate::manifests::{
+    ArgOwner, flag_check, flag_faults, gate_faults, in_every_release, kubeadm_gate_fault,
+};
 
 /// Whether a program could have a flag of this name.
 pub(super) fn is_flag_name(name: &str) -> bool {
@@ -23,7 +25,11 @@ pub fn known_flag(checker: &mut Checker, path: &str, owner: ArgOwner, arg: &Arg)
         flag_faults(owner, minor, arg)
     });
     for fault in faults {
-        checker.invalid(format!("{path}{}", fault.part), fault.to_string());
+        checker.fails(
+            flag_check(&arg.name, &fault),
+            format!("{path}{}", fault.part),
+            fault.to_string(),
+        );
     }
 }
 
@@ -31,7 +37,11 @@ pub fn known_flag(checker: &mut Checker, path: &str, owner: ArgOwner, arg: &Arg)
 pub fn known_gates(checker: &mut Checker, path: &str, gates: Option<&Value>) {
     let minors = checker.minors(ArgOwner::Kubelet);
     for fault in in_every_release(minors, |minor| gate_faults(minor, gates)) {
-        checker.invalid(format!("{path}{}", fault.part), fault.to_string());
+        checker.fails(
+            Check::FeatureGates,
+            format!("{path}{}", fault.part),
+            fault.to_string(),
+        );
     }
 }
 
@@ -42,7 +52,7 @@ pub fn kubeadm_gate(checker: &mut Checker, path: &str, gate: &FeatureGate) {
         fault.into_iter().collect()
     });
     for fault in faults {
-        checker.invalid(path, fault.to_string());
+        checker.fails(Check::FeatureGates, path, fault.to_string());
     }
 }
 
@@ -54,19 +64,20 @@ pub fn inherited_kubelet(checker: &mut Checker, path: &str, inherited: &Kubelet,
     let args = args.filter(|arg| own.extra_args.iter().all(|own| own.name != arg.name));
     let fix = "the pool has it from spec.kubelet.extraArgs of its ControlPlane: move it to \
                machines[].kubeletExtraArgs there";
-    let mut faults = Vec::new();
     for arg in args {
         let of_arg = in_every_release(checker.minors(owner), |minor| {
             flag_faults(owner, minor, arg)
         });
-        faults.extend(of_arg.into_iter().map(|fault| fault.with_fix(fix)));
+        for fault in of_arg {
+            let check = flag_check(&arg.name, &fault);
+            checker.fails(check, path, fault.with_fix(fix).to_string());
+        }
     }
     let gates = inherited.config.get("featureGates");
     let of_gates = in_every_release(checker.minors(owner), |minor| gate_faults(minor, gates));
     let fix = "the pool has it from spec.kubelet.config of its ControlPlane: move it to patches \
                there, with target kubeletconfiguration";
-    faults.extend(of_gates.into_iter().map(|fault| fault.with_fix(fix)));
-    for fault in faults {
-        checker.invalid(path, fault.to_string());
+    for fault in of_gates {
+        checker.fails(Check::FeatureGates, path, fault.with_fix(fix).to_string());
     }
 }

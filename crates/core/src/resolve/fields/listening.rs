@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use super::Checker;
-use crate::crd::Arg;
+use crate::crd::{Arg, Check};
 use crate::domain::{HostPort, Machine, show};
 use crate::manifests::listeners::{Listener, asked_port, listeners, port_twice, serves};
 use crate::manifests::{ArgOwner, has_patched_container};
@@ -32,7 +32,7 @@ pub fn listening<'a>(
     let advertised = last("advertise-client-urls").filter(|_| has_api_server);
     let is_asked_locally = has_api_server && advertised.is_none();
     if let Some(fault) = advertised.and_then(|arg| one_member(&arg.value, machines.clone())) {
-        checker.invalid(format!("{base}.extraArgs"), fault);
+        checker.fails(Check::Ports, format!("{base}.extraArgs"), fault);
     }
     for arg in LISTENING.into_iter().filter_map(last) {
         let places = listeners(&arg.value);
@@ -41,7 +41,13 @@ pub fn listening<'a>(
             .or_else(|| unserved(&arg.name, &places, is_asked_locally, machines.clone()))
             .or_else(|| unprobed(arg, machines.clone()));
         if let Some(fault) = fault {
-            checker.invalid(format!("{base}.extraArgs"), format!("{} {fault}", arg.name));
+            // A member that its peers or Seedbed cannot reach counts against the quorum.
+            let check = asked_port(&arg.name).is_none().then_some(Check::Ports);
+            checker.fails(
+                check,
+                format!("{base}.extraArgs"),
+                format!("{} {fault}", arg.name),
+            );
         }
     }
 }
@@ -160,7 +166,7 @@ mod tests {
     fn an_address_of_one_machine_is_refused() {
         let found = problems(&json!({"scheduler": args("bind-address", "198.18.0.11")}));
         let expected = "spec.scheduler.extraArgs: bind-address has 198.18.0.11, which only cp-1 has, so kube-scheduler does not \
-                        start on cp-2; write 0.0.0.0 instead";
+                        start on cp-2; write 0.0.0.0 instead (check Ports)";
         assert_eq!(found, [expected]);
         let metrics = "http://127.0.0.1:2381,http://198.18.0.12:2381";
         for spec in [
@@ -175,7 +181,7 @@ mod tests {
         let object = minimal::etcd_cluster(json!({"spec": spec}));
         let found = etcd_cluster::resolve(&object, &ReferencedData::default());
         let found = found.expect_err("has a problem");
-        assert!(found[0].message.ends_with("write :: instead"), "{found:?}");
+        assert!(found[0].message.contains("write :: instead"), "{found:?}");
     }
 
     #[test]
@@ -199,7 +205,7 @@ mod tests {
         let metrics = "http://127.0.0.1:2381,http://0.0.0.0:2381";
         let found = problems(&json!({"etcd": args("listen-metrics-urls", metrics)}));
         let expected = "spec.etcd.extraArgs: listen-metrics-urls has 0.0.0.0 and 127.0.0.1 with the same port, so etcd does not \
-                        start; keep 0.0.0.0 only";
+                        start; keep 0.0.0.0 only (check Ports)";
         assert_eq!(found, [expected]);
         let metrics = "http://0.0.0.0:2399,http://0.0.0.0:2381,http://127.0.0.1:2381";
         let found = problems(&json!({"etcd": args("listen-metrics-urls", metrics)}));
@@ -230,7 +236,7 @@ mod tests {
             }
             let mut found = problems(&spec);
             // Some of them take the port of another list, too.
-            found.retain(|problem| !problem.ends_with("choose a free port"));
+            found.retain(|problem| !problem.contains("choose a free port"));
             let unserved = found.first().and_then(|text| text.split_once(" lacks "));
             assert_eq!(found.len(), usize::from(unserved.is_some()), "{found:?}");
             unserved.map(|(_, text)| text.to_owned())

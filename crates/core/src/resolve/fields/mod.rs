@@ -25,7 +25,9 @@ mod windows;
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::domain::{KubeVersion, Problem, ProblemReason};
+use crate::bounds::Bound;
+use crate::crd::Check;
+use crate::domain::{IgnoredChecks, KubeVersion, Problem, ProblemReason, untrusted};
 use crate::manifests::ArgOwner;
 use crate::versions::{etcd_minor, supported_minors};
 
@@ -69,9 +71,35 @@ pub struct Checker {
     /// is accepted.
     kubernetes_minors: Vec<u32>,
     etcd_minors: Vec<u32>,
+    ignored: IgnoredChecks,
+    /// Other control planes may have their keys in the same etcd.
+    pub(crate) shares_etcd: bool,
 }
 
 impl Checker {
+    /// From now on, these checks only warn.
+    pub(crate) fn ignore(&mut self, checks: Option<&Vec<Check>>) {
+        self.ignored.add(checks.map_or(&[], Vec::as_slice));
+    }
+
+    /// Reports what a check has found. `None`: it guards quorum, identity or other tenants. The first finding of an ignored
+    /// check goes with the defaults, which the status shows.
+    pub(crate) fn fails(
+        &mut self,
+        check: impl Into<Option<Check>>,
+        path: impl Into<String>,
+        message: impl Into<String>,
+    ) {
+        let (check, path, message) = (check.into(), path.into(), message.into());
+        if let Some(check) = check.filter(|check| self.ignored.has(*check)) {
+            let warning = || untrusted(&format!("{path}: {message}"), Bound::RowMessage.limit());
+            let key = format!("ignoreChecks[{check}]");
+            self.defaults.entry(key).or_insert_with(warning);
+        } else if let Err(message) = self.ignored.judge(check, Some(message)) {
+            self.invalid(path, message);
+        }
+    }
+
     /// From now on, checks arguments against this release of Kubernetes.
     pub fn expect_kubernetes(&mut self, version: KubeVersion) {
         self.kubernetes_minors = vec![version.minor];

@@ -1,7 +1,7 @@
 //! Files that arguments name, and that a component has to find in its pod.
 
 use super::Checker;
-use crate::crd::Arg;
+use crate::crd::{Arg, Check};
 use crate::domain::{EtcdMembers, Machine, show};
 use crate::manifests::{ArgOwner, forbidden_arg, member_sees, read_by};
 
@@ -27,7 +27,7 @@ pub fn named_files<'a>(
                 owner.program(),
                 machine.name
             );
-            checker.invalid(path, message);
+            checker.fails(Check::Mounts, path, message);
         }
     }
 }

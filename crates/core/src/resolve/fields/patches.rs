@@ -51,7 +51,7 @@ pub fn patches(
             PatchChange::parse(kind, &patch.patch),
         );
         patches.extend(changes.into_iter().flatten().map(|change| {
-            let path = path.clone();
+            let path = checker.ignored.patch_path(&path);
             Arc::new(Patch {
                 path,
                 target,

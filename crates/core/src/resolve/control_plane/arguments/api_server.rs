@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use crate::crd::Check;
 use crate::domain::{Component, ControlPlane, Profile, show};
 use crate::manifests::{can_write, parse_go_bool, signs_itself, unconfigured_plugin};
 use crate::resolve::fields::Checker;
@@ -29,14 +30,14 @@ fn audit_log(checker: &mut Checker, control_plane: &ControlPlane) {
              of spec.apiServer.extraVolumes with readOnly: false",
             show(&log.value)
         );
-        checker.invalid("spec.apiServer.extraArgs", message);
+        checker.fails(Check::Mounts, "spec.apiServer.extraArgs", message);
     }
 }
 
 /// Checks that admission plugins have the configuration that they need.
 fn admission(checker: &mut Checker, api_server: &Component) {
     if let Some(message) = unconfigured_plugin(&api_server.extra_args) {
-        checker.invalid("spec.apiServer.extraArgs", message);
+        checker.fails(Check::FlagCombinations, "spec.apiServer.extraArgs", message);
     }
 }
 
@@ -54,7 +55,7 @@ fn addresses(checker: &mut Checker, control_plane: &ControlPlane) {
             "bind-address is {only}, but the API server of {} is asked at {}; remove it",
             machine.name, machine.address
         );
-        checker.invalid("spec.apiServer.extraArgs", message);
+        checker.fails(Check::Ports, "spec.apiServer.extraArgs", message);
     }
 }
 
@@ -79,7 +80,7 @@ fn clients(checker: &mut Checker, control_plane: &ControlPlane) {
              that appends {ca}",
             show(&given.value)
         );
-        checker.invalid("spec.apiServer.extraArgs", message);
+        checker.fails(Check::FlagCombinations, "spec.apiServer.extraArgs", message);
     }
 }
 
@@ -102,7 +103,7 @@ fn kubelets(checker: &mut Checker, control_plane: &ControlPlane) {
              true in spec.kubelet.config and approve the kubelets' requests",
             machine.name
         );
-        checker.invalid("spec.apiServer.extraArgs", message);
+        checker.fails(Check::FlagCombinations, "spec.apiServer.extraArgs", message);
     }
 }
 
@@ -124,7 +125,7 @@ fn privileged_pods(checker: &mut Checker, control_plane: &ControlPlane) {
     if allowed == Some(false) && !control_plane.kube_proxy.disabled {
         let message = "allow-privileged is false, with which API servers refuse kube-proxy; remove it, or set \
                        spec.kubeProxy.disabled";
-        checker.invalid("spec.apiServer.extraArgs", message);
+        checker.fails(Check::FlagCombinations, "spec.apiServer.extraArgs", message);
     }
 }
 
@@ -146,7 +147,7 @@ mod tests {
         let found = logging(path, json!([volume("logs", "/var/log/audit/", true)]));
         let expected = "spec.apiServer.extraArgs: audit-log-path is \"/var/log/audit/a.log\", where kube-apiserver cannot \
                         write, because its pod mounts that read-only; choose a folder of spec.apiServer.extraVolumes with \
-                        readOnly: false";
+                        readOnly: false (check Mounts)";
         assert_eq!(found, [expected]);
         assert_eq!(logging("/etc/kubernetes/pki/a.log", json!([])).len(), 1);
         let (outer, inner) = (
@@ -164,7 +165,7 @@ mod tests {
         let plugins = args("enable-admission-plugins", "NodeRestriction,EventRateLimit");
         let found = problems(&json!({"apiServer": {"extraArgs": plugins}}));
         let expected = "spec.apiServer.extraArgs: enable-admission-plugins has EventRateLimit, which needs a configuration, or \
-                        kube-apiserver does not start; name its file in admission-control-config-file, or take the plugin out";
+                        kube-apiserver does not start; name its file in admission-control-config-file, or take the plugin out (check FlagCombinations)";
         assert_eq!(found, [expected]);
         let file = "/etc/kubernetes/pki/admission.yaml";
         let with_file = [
@@ -185,7 +186,7 @@ mod tests {
         let bound = |address: &str| json!({"extraArgs": args("bind-address", address)});
         let found = problems(&json!({"apiServer": bound("198.18.0.11")}));
         let expected = "spec.apiServer.extraArgs: bind-address is 198.18.0.11, but the API server of cp-2 is asked at \
-                        198.18.0.12; remove it";
+                        198.18.0.12; remove it (check Ports)";
         assert_eq!(found, [expected]);
         let found = problems(&json!({"apiServer": bound("127.0.0.1")}));
         assert!(
@@ -216,7 +217,8 @@ mod tests {
         let found = with(json!({}));
         let expected = "spec.apiServer.extraArgs: kubelet-certificate-authority has API servers verify kubelets, but the kubelet \
                         of cp-1 signs its own serving certificate, so that kubectl logs and exec fail; remove it, choose profile \
-                        Hardened, or set serverTLSBootstrap: true in spec.kubelet.config and approve the kubelets' requests";
+                        Hardened, or set serverTLSBootstrap: true in spec.kubelet.config and approve the kubelets' requests \
+                        (check FlagCombinations)";
         assert_eq!(found, [expected]);
         let own = json!({"tlsCertFile": "/srv/own.crt", "tlsPrivateKeyFile": "/srv/own.key"});
         let patch = json!({"target": "kubeletconfiguration", "patch": "serverTLSBootstrap: true"});
@@ -239,7 +241,7 @@ mod tests {
         let api_server = json!({"extraArgs": args("allow-privileged", "false")});
         let found = problems(&json!({"apiServer": api_server}));
         let expected = "spec.apiServer.extraArgs: allow-privileged is false, with which API servers refuse kube-proxy; remove \
-                        it, or set spec.kubeProxy.disabled";
+                        it, or set spec.kubeProxy.disabled (check FlagCombinations)";
         assert_eq!(found, [expected]);
         let without = json!({"apiServer": api_server, "kubeProxy": {"disabled": true}});
         assert_eq!(problems(&without), [""; 0]);

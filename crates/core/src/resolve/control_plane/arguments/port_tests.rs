@@ -22,7 +22,7 @@ fn metrics(urls: &str) -> Value {
 #[test]
 fn both_programs_are_named() {
     let expected = "spec.kubelet.extraArgs: port has the kubelet listen at 0.0.0.0:6443 on cp-1, but kube-apiserver listens \
-                    at 0.0.0.0:6443 (bindPort), so one of them fails; choose a free port";
+                    at 0.0.0.0:6443 (bindPort), so one of them fails; choose a free port (check Ports)";
     assert_eq!(problems(&kubelet("port", "6443")), [expected]);
 }
 
@@ -119,7 +119,7 @@ fn the_patch_that_moves_a_program_onto_another_is_named() {
     let idle = container("etcd", "tty: true");
     let found = problems(&json!({"patches": [idle, more_metrics("127.0.0.1:10250"), idle]}));
     let expected = "spec.patches[1]: listen-metrics-urls has etcd listen at 127.0.0.1:10250 on cp-1, but the kubelet \
-                    listens at 0.0.0.0:10250 (port), so one of them fails; choose a free port";
+                    listens at 0.0.0.0:10250 (port), so one of them fails; choose a free port (check Ports)";
     assert_eq!(found, [expected]);
     let repaired = [
         more_metrics("127.0.0.1:10250"),

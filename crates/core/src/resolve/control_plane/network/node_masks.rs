@@ -1,5 +1,6 @@
 //! The range of pod addresses that the controller manager allocates to each node.
 
+use crate::crd::Check;
 use crate::domain::{Cidr, Component};
 use crate::manifests::node_mask_faults;
 use crate::resolve::fields::Checker;
@@ -7,10 +8,11 @@ use crate::resolve::fields::Checker;
 /// Checks that nodes can be given parts of the `ranges` at `path`.
 pub fn node_masks(checker: &mut Checker, manager: &Component, path: &str, ranges: &[Cidr]) {
     for (range, message) in node_mask_faults(&manager.extra_args, ranges) {
-        match range {
-            Some(index) => checker.invalid(format!("{path}[{index}]"), message),
-            None => checker.invalid("spec.controllerManager.extraArgs", message),
-        }
+        let path = match range {
+            Some(index) => format!("{path}[{index}]"),
+            None => "spec.controllerManager.extraArgs".to_owned(),
+        };
+        checker.fails(Check::FlagCombinations, path, message);
     }
 }
 

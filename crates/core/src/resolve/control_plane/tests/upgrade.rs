@@ -36,13 +36,13 @@ fn what_a_release_on_the_way_does_not_take_is_refused_before_the_first() {
         (
             "/spec/featureGates",
             gates,
-            "in kubeadm v1.35; remove it (machines run v1.35 before v1.37.1)",
+            "in kubeadm v1.35; remove it (check FeatureGates) (machines run v1.35 before v1.37.1)",
         ),
         (
             "/spec/controllerManager",
             args,
             "(v1.37 has dropped it); remove it: it has had no effect since v1.31, and is now a flag of \
-             cloud controller managers only",
+             cloud controller managers only (check FlagNames)",
         ),
     ] {
         let found = problems(&[running("v1.34.4"), (pointer, value)]);
