@@ -27,7 +27,7 @@ pub const KUBELET_FLAGS: &str = "/var/lib/kubelet/kubeadm-flags.env";
 pub const BOOTSTRAP_KUBECONFIG: &str = "/etc/kubernetes/bootstrap-kubelet.conf";
 
 /// The kubelet's kubeconfig.
-pub(super) const KUBELET_KUBECONFIG: &str = "/etc/kubernetes/kubelet.conf";
+pub(crate) const KUBELET_KUBECONFIG: &str = "/etc/kubernetes/kubelet.conf";
 
 /// Name of the file in the certificates directory with the certificate and key of a control plane's `kubelet.conf`. One file,
 /// because a kubelet does not start with half of a new pair, and then neither does the agent.

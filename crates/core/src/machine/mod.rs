@@ -46,6 +46,7 @@ pub use difference::Difference;
 pub use file::{CONTAINERD_CONFIG, Folder, NodeFile};
 pub use impact::Impact;
 pub use json::{API_VERSION, ReadError};
+pub(crate) use kubelet::KUBELET_KUBECONFIG;
 pub use kubelet::{
     BOOTSTRAP_KUBECONFIG, KUBELET_CERTIFICATE, KUBELET_CLIENT, KUBELET_CONFIG, KUBELET_DROP_IN,
     KUBELET_FILES, KUBELET_FLAGS, KUBELET_SOURCE, KubeletChange,

@@ -32,3 +32,21 @@ pub(super) fn last_value<'a>(args: &'a [Arg], name: &str) -> Option<&'a str> {
         .find(|arg| arg.name == name)
         .map(|arg| arg.value.as_str())
 }
+
+/// The value that a kubelet gets for one in `KUBELET_KUBEADM_ARGS`: systemd splits that variable at white space, and removes
+/// quotes and backslashes (systemd.service(5), "Command lines"). `None`: the value would end early and set another flag, or
+/// swallow the next one.
+pub(crate) fn kubelet_value(written: &str) -> Option<String> {
+    let (mut value, mut quote) = (String::new(), None);
+    let mut characters = written.chars();
+    while let Some(character) = characters.next() {
+        match (character, quote) {
+            ('\\', _) => value.push(characters.next()?),
+            ('"' | '\'', None) => quote = Some(character),
+            (_, Some(open)) if character == open => quote = None,
+            (_, None) if character.is_whitespace() => return None,
+            _ => value.push(character),
+        }
+    }
+    quote.is_none().then_some(value)
+}

@@ -13,6 +13,8 @@ use crate::domain::{CaKeyPlacement, ControlPlane, Machine, Profile};
 use crate::pki::{Authority, first_of_bundle};
 use crate::versions::{self, Component, UnsupportedVersion};
 
+/// The default of `secure-port`.
+pub(super) const PORT: u16 = 10257;
 const KUBECONFIG: &str = "/etc/kubernetes/controller-manager.conf";
 
 /// The cluster CA's own certificate. The controller manager needs a file with exactly one certificate to sign with, and
@@ -68,7 +70,7 @@ pub(super) fn pod(
         envs: merge_envs(&component.extra_envs),
         probes: Probes {
             host: probe_host(bind_address),
-            port: 10257,
+            port: PORT,
             scheme: "HTTPS",
             liveness: "/healthz",
             readiness: None,

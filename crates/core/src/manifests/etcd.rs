@@ -95,7 +95,6 @@ fn base_args(
     member: &Member,
     founding: &InitialCluster,
 ) -> BaseArgs {
-    let file = |name: &str| format!("{certificates_dir}/etcd/{name}");
     let local = |port| HostPort {
         host: machine.loopback().to_string(),
         port,
@@ -109,17 +108,14 @@ fn base_args(
         InitialClusterState::New => "new",
         InitialClusterState::Existing => "existing",
     };
-    vec![
+    let mut args = vec![
         ("advertise-client-urls", machine.client_url()),
-        ("cert-file", file("server.crt")),
         ("client-cert-auth", "true".to_owned()),
-        ("data-dir", etcd.data_dir.clone()),
         ("feature-gates", "InitialCorruptCheck=true".to_owned()),
         ("initial-advertise-peer-urls", machine.peer_url()),
         ("initial-cluster", members.join(",")),
         ("initial-cluster-state", state.to_owned()),
         ("initial-cluster-token", founding.token.clone()),
-        ("key-file", file("server.key")),
         (
             "listen-client-urls",
             format!("https://{},{}", local(2379), machine.client_url()),
@@ -130,13 +126,25 @@ fn base_args(
         ),
         ("listen-peer-urls", machine.peer_url()),
         ("name", member.name.clone()),
-        ("peer-cert-file", file("peer.crt")),
         ("peer-client-cert-auth", "true".to_owned()),
+        ("snapshot-count", "10000".to_owned()),
+        ("watch-progress-notify-interval", "5s".to_owned()),
+    ];
+    args.extend(file_args(etcd, certificates_dir));
+    args
+}
+
+/// The arguments with a member's files, which are the same on all machines.
+pub(super) fn file_args(etcd: &EtcdMembers, certificates_dir: &str) -> BaseArgs {
+    let file = |name: &str| format!("{certificates_dir}/etcd/{name}");
+    vec![
+        ("cert-file", file("server.crt")),
+        ("data-dir", etcd.data_dir.clone()),
+        ("key-file", file("server.key")),
+        ("peer-cert-file", file("peer.crt")),
         ("peer-key-file", file("peer.key")),
         ("peer-trusted-ca-file", file("ca.crt")),
-        ("snapshot-count", "10000".to_owned()),
         ("trusted-ca-file", file("ca.crt")),
-        ("watch-progress-notify-interval", "5s".to_owned()),
     ]
 }
 

@@ -10,6 +10,8 @@ use super::volumes::Volumes;
 use crate::domain::ControlPlane;
 use crate::versions::{self, Component};
 
+/// The default of `secure-port`.
+pub(super) const PORT: u16 = 10259;
 const KUBECONFIG: &str = "/etc/kubernetes/scheduler.conf";
 
 /// The scheduler's static pod, the same on every machine.
@@ -26,7 +28,7 @@ pub(super) fn pod(control_plane: &ControlPlane) -> Result<Pod, ManifestError> {
         envs: merge_envs(&component.extra_envs),
         probes: Probes {
             host: probe_host(bind_address),
-            port: 10259,
+            port: PORT,
             scheme: "HTTPS",
             liveness: "/livez",
             readiness: Some("/readyz"),

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::args::kubelet_value;
 use super::flag_values::{pairs, whole};
 use super::forbidden::parse_go_bool;
 use crate::crd::Arg;
@@ -101,7 +102,8 @@ pub(super) fn overrides(args: &[Arg], order: ArgumentOrder) -> Overrides {
             continue;
         };
         let (_, value) = found.entry(field).or_insert((flag, Value::Null));
-        match (value, parsed(form, &arg.value)) {
+        let text = kubelet_value(&arg.value).unwrap_or_default();
+        match (value, parsed(form, &text)) {
             (Value::Array(list), Value::Array(more)) => list.extend(more),
             (Value::Object(mapping), Value::Object(more)) => mapping.extend(more),
             (value, new) => *value = new,

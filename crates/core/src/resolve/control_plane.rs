@@ -28,6 +28,7 @@ pub use version::{Versions, known_version};
 
 use crate::crd;
 use crate::domain::{self, CaKeyPlacement, Problem, Profile};
+use crate::manifests::repeats;
 use crate::resolve::fields;
 use crate::resolve::fields::Checker;
 use crate::versions::{DEFAULT_REPOSITORY, images};
@@ -112,6 +113,11 @@ fn resolve_for(
         .iter()
         .any(|etcd| etcd.cluster_ref.is_some());
     let mut resolved = control_plane(&mut checker, object, inputs, &mut versions);
+    checker.accept_repeats("spec", |owner, arg| match &resolved {
+        Some(found) => repeats::control_plane_has(found, owner, arg),
+        // The spec is refused for something else, and that comes first.
+        None => repeats::may_repeat(arg),
+    });
     if let Some(control_plane) = &mut resolved {
         virtual_ip::complete(&mut checker, &object.spec, control_plane);
         let config = object.spec.machine_config.as_ref();

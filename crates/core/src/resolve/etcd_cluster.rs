@@ -6,7 +6,7 @@ use kube::ResourceExt;
 
 use crate::crd::{self, Arg, CaKeysOnNodes, Check, EtcdClusterSpec, EtcdSource, RolloutStrategy};
 use crate::domain::{EtcdCluster, Machine, Problem, Rollout, show};
-use crate::manifests::{ArgOwner, etcd_machine_clash, parse_go_bool};
+use crate::manifests::{ArgOwner, etcd_machine_clash, parse_go_bool, repeats};
 use crate::objects::ledger;
 use crate::resolve::fields;
 use crate::resolve::fields::{Checker, ContentRef, Inherited, ReferencedData, content_references};
@@ -29,6 +29,10 @@ pub fn resolve(
     let mut checker = Checker::default();
     checker.ignore(object.spec.ignore_checks.as_ref());
     let resolved = cluster(&mut checker, object, contents);
+    checker.accept_repeats("spec", |owner, arg| match &resolved {
+        Some(found) => repeats::etcd_cluster_has(found, owner, arg),
+        None => repeats::may_repeat(arg),
+    });
     if let Some(found) = &resolved {
         let machines = found.machines.iter().chain(&found.spares);
         let (members, folder) = (&found.members, &found.certificates_dir);

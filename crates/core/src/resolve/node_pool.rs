@@ -13,7 +13,7 @@ pub use workers::is_control_plane;
 
 use crate::crd::{self, Check};
 use crate::domain::{self, ControlPlane, Problem, show};
-use crate::manifests::{ArgOwner, parse_go_bool, unpatched_faults, worker_clash};
+use crate::manifests::{ArgOwner, parse_go_bool, repeats, unpatched_faults, worker_clash};
 use crate::objects::names;
 use crate::resolve::fields::{Checker, ContentRef, ReferencedData, content_references};
 use crate::resolve::{control_plane, fields};
@@ -54,6 +54,7 @@ pub fn resolve(
     let inherited = inputs.control_plane.map(|found| &found.spec);
     checker.ignore(inherited.and_then(|spec| spec.ignore_checks.as_ref()));
     let resolved = node_pool(&mut checker, object, inputs);
+    checker.accept_repeats("spec", |_, arg| repeats::worker_has(arg));
     if let Some(pool) = &resolved {
         check_kubelets(&mut checker, pool);
     }

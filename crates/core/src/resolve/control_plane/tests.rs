@@ -12,6 +12,7 @@ use crate::resolve::fields::tests::set_at;
 mod arbitrary;
 mod external;
 mod feature_gates;
+mod from_kubeadm;
 mod ignored_checks;
 mod ip_families;
 mod patches;

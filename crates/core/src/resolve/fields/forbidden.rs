@@ -6,41 +6,54 @@ use super::Checker;
 use super::known_flags::known_flag;
 use crate::crd::{Arg, Check};
 use crate::domain::show;
-use crate::manifests::{ArgOwner, forbidden_arg, forbidden_env, rival_args};
+use crate::manifests::{ArgOwner, forbidden_arg, forbidden_env, kubelet_value, rival_args};
 
 /// Checks that every argument may be set, and that the program of this release knows it.
 pub fn allowed_args(checker: &mut Checker, path: &str, owner: ArgOwner, args: &[Arg]) {
-    for (index, arg) in args.iter().enumerate() {
-        if let Some(entry) = forbidden_arg(owner, arg) {
-            let message = format!("{} must not be set: {}", flag(arg), entry.why);
-            checker.fails(
-                entry.check(checker.shares_etcd),
-                format!("{path}[{index}]"),
-                message,
-            );
-        } else if owner == ArgOwner::Kubelet && !is_one_word(&arg.value) {
-            let message = format!(
-                "{} holds a space, a quote or a backslash, at which systemd splits the kubelet's \
-                 arguments (KUBELET_KUBEADM_ARGS); set the field of KubeletConfiguration in \
-                 spec.kubelet.config instead",
-                flag(arg)
-            );
-            checker.invalid(format!("{path}[{index}]"), message);
-        } else {
-            known_flag(checker, &format!("{path}[{index}]"), owner, arg);
+    let mut received = Vec::new();
+    for (index, written) in args.iter().enumerate() {
+        let (at, mut arg) = (format!("{path}[{index}]"), written.clone());
+        if owner == ArgOwner::Kubelet {
+            let Some(value) = kubelet_value(&arg.value) else {
+                let message = format!(
+                    "{} has a space outside of quotes, an open quote or a last backslash, so systemd would not pass it to \
+                     the kubelet as one argument; put the value in quotes, or set the field in spec.kubelet.config",
+                    flag(written)
+                );
+                checker.invalid(at, message);
+                received.push(arg);
+                continue;
+            };
+            arg.value = value;
         }
+        if let Some(entry) = forbidden_arg(owner, &arg) {
+            let message = format!("{} must not be set: {}", flag(written), entry.why);
+            checker.fails(entry.check(checker.shares_etcd), &at, message);
+            checker.reserved.insert(at, (owner, arg.clone()));
+        } else {
+            known_flag(checker, &at, owner, &arg);
+        }
+        received.push(arg);
     }
-    for (index, why) in rival_args(owner, args) {
+    for (index, why) in rival_args(owner, &received) {
         let message = format!("{} {why}", args[index].name);
         checker.fails(Check::FlagCombinations, format!("{path}[{index}]"), message);
     }
 }
 
-/// Whether a value reaches the kubelet as a part of one argument: systemd splits the variable at white space and removes
-/// quotes and backslashes (systemd.service(5), "Command lines").
-fn is_one_word(value: &str) -> bool {
-    let splits = |c: char| c.is_whitespace() || matches!(c, '"' | '\'' | '\\');
-    !value.contains(splits)
+/// Checks `kubeletExtraArgs` of the machine called `name`.
+pub(crate) fn own_kubelet_args(
+    checker: &mut Checker,
+    path: &str,
+    name: &str,
+    given: Option<&Vec<Arg>>,
+) -> Vec<Arg> {
+    let args = super::args(checker, path, ArgOwner::Kubelet, given);
+    allowed_args(checker, path, ArgOwner::Kubelet, &args);
+    checker.accept_repeats(path, |_, arg| {
+        arg.name == "hostname-override" && arg.value == name
+    });
+    args
 }
 
 /// Checks that no environment variable sets a forbidden argument.
@@ -67,7 +80,7 @@ mod tests {
         let check = |value: &str| {
             let mut checker = Checker::default();
             let arg = Arg {
-                name: "v".to_owned(),
+                name: "provider-id".to_owned(),
                 value: value.to_owned(),
             };
             allowed_args(
@@ -79,7 +92,18 @@ mod tests {
             let problems = checker.finish().0;
             problems.first().map(ToString::to_string)
         };
-        for value in ["", "2", "a=b,c=d", "key=$HOME", "100%", "größe", "a;b"] {
+        for value in [
+            "",
+            "2",
+            "a=b,c=d",
+            "key=$HOME",
+            "100%",
+            "größe",
+            "a;b",
+            "'2'",
+            "a\"b c\"",
+            "a\\ b",
+        ] {
             assert_eq!(check(value), None, "{value}");
         }
         for value in [
@@ -88,8 +112,8 @@ mod tests {
             "2\n--x",
             " ",
             "\"2\" --x",
-            "'2'",
-            "2\\ --x",
+            "'2",
+            "2\\",
             "2\u{a0}x",
             "2\u{2028}x",
             "2\r",

@@ -7,14 +7,13 @@ use std::sync::Arc;
 use k8s_openapi::api::core::v1::Taint;
 
 use super::{
-    Checker, absolute_path, address, allowed_args, args, args_find_static_pods, cri_socket,
-    label_value, labels, machine_name, patches, provider_id, taints,
+    Checker, absolute_path, address, args_find_static_pods, cri_socket, label_value, labels,
+    machine_name, own_kubelet_args, patches, provider_id, taints,
 };
 use crate::crd;
 use crate::crd::PatchTarget;
 use crate::crd::rules::LISTENING_PORTS;
 use crate::domain::{Machine, Patch, dns_subdomain, show, spread};
-use crate::manifests::ArgOwner;
 
 /// What machines inherit from their ControlPlane or EtcdCluster.
 pub struct Inherited {
@@ -172,10 +171,9 @@ fn machine(checker: &mut Checker, given: &crd::Machine, inherited: &Inherited) -
         Some(own) => taints(checker, &at("taints"), own),
         None => inherited.taints.clone(),
     };
-    let owner = ArgOwner::Kubelet;
     let own = given.kubelet_extra_args.as_ref();
-    let mut kubelet_extra_args = args(checker, &at("kubeletExtraArgs"), owner, own);
-    allowed_args(checker, &at("kubeletExtraArgs"), owner, &kubelet_extra_args);
+    let mut kubelet_extra_args =
+        own_kubelet_args(checker, &at("kubeletExtraArgs"), &given.name, own);
     args_find_static_pods(checker, &at("kubeletExtraArgs"), &kubelet_extra_args);
     let id = given.provider_id.as_deref();
     provider_id(checker, &at("providerID"), id, &mut kubelet_extra_args);

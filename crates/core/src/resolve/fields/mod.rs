@@ -22,11 +22,11 @@ mod rollout;
 mod text;
 mod windows;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use crate::bounds::Bound;
-use crate::crd::Check;
+use crate::crd::{Arg, Check};
 use crate::domain::{IgnoredChecks, KubeVersion, Problem, ProblemReason, untrusted};
 use crate::manifests::ArgOwner;
 use crate::versions::{etcd_minor, supported_minors};
@@ -38,6 +38,7 @@ pub use component::{
     lay_over,
 };
 pub use etcd::{apart_from_data, etcd_members};
+pub(crate) use forbidden::own_kubelet_args;
 pub use forbidden::{allowed_args, allowed_envs};
 pub(crate) use installation::installation;
 pub use inventory::{Inherited, inventory, split};
@@ -72,6 +73,8 @@ pub struct Checker {
     kubernetes_minors: Vec<u32>,
     etcd_minors: Vec<u32>,
     ignored: IgnoredChecks,
+    /// Refused arguments that may turn out to repeat what Seedbed sets, by the path of their problem.
+    reserved: BTreeMap<String, (ArgOwner, Arg)>,
     /// Other control planes may have their keys in the same etcd.
     pub(crate) shares_etcd: bool,
 }
@@ -97,6 +100,18 @@ impl Checker {
             self.defaults.entry(key).or_insert_with(warning);
         } else if let Err(message) = self.ignored.judge(check, Some(message)) {
             self.invalid(path, message);
+        }
+    }
+
+    /// Takes back the refusal of each reserved argument below `path` that changes nothing.
+    pub(crate) fn accept_repeats(&mut self, path: &str, repeats: impl Fn(ArgOwner, &Arg) -> bool) {
+        let below = self.reserved.range(path.to_owned()..);
+        let below = below.take_while(|(at, _)| at.starts_with(path));
+        let repeated = below.filter(|(_, (owner, arg))| repeats(*owner, arg));
+        let accepted: BTreeSet<&String> = repeated.map(|(at, _)| at).collect();
+        if !accepted.is_empty() {
+            self.problems
+                .retain(|problem| !accepted.contains(&problem.path));
         }
     }
 

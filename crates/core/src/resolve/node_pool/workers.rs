@@ -7,7 +7,6 @@ use k8s_openapi::api::core::v1::Taint;
 
 use crate::crd::{self, NodePoolSpec, rules};
 use crate::domain::{ControlPlane, NodeName, Patch, Worker, Workers, dns_subdomain, show};
-use crate::manifests::ArgOwner;
 use crate::objects::names;
 use crate::resolve::fields;
 use crate::resolve::fields::Checker;
@@ -161,10 +160,8 @@ fn worker(
         Some(own) => fields::taints(checker, &at("taints"), own).into(),
         None => Arc::clone(&inherited.taints),
     };
-    let (path, owner) = (at("kubeletExtraArgs"), ArgOwner::Kubelet);
-    let own = given.kubelet_extra_args.as_ref();
-    let mut kubelet_extra_args = fields::args(checker, &path, owner, own);
-    fields::allowed_args(checker, &path, owner, &kubelet_extra_args);
+    let (path, own) = (at("kubeletExtraArgs"), given.kubelet_extra_args.as_ref());
+    let mut kubelet_extra_args = fields::own_kubelet_args(checker, &path, &given.name, own);
     let id = given.provider_id.as_deref();
     fields::provider_id(checker, &at("providerID"), id, &mut kubelet_extra_args);
     let address = given.address.as_deref();

@@ -1,0 +1,110 @@
+//! Arguments and settings as people write them for kubeadm.
+
+use serde_json::{Value, json};
+
+use crate::resolve::control_plane::{Inputs, resolve};
+use crate::resolve::fields::ReferencedData;
+use crate::resolve::{etcd_cluster, node_pool};
+use crate::{crd, minimal};
+
+/// All problems of three machines with this spec, one per line.
+fn said(spec: &Value) -> String {
+    let object: crd::ControlPlane = minimal::three_machines(json!({"spec": spec}));
+    let problems = resolve(&object, &Inputs::default())
+        .err()
+        .unwrap_or_default();
+    problems
+        .iter()
+        .map(|problem| format!("{problem}\n"))
+        .collect()
+}
+
+/// `extraArgs` from words such as `v=2`.
+fn args(words: &str) -> Value {
+    let pairs = words.split(' ').filter_map(|word| word.split_once('='));
+    pairs
+        .map(|(name, value)| json!({"name": name, "value": value}))
+        .collect()
+}
+
+fn with(component: &str, words: &str) -> Value {
+    json!({component: {"extraArgs": args(words)}})
+}
+
+#[test]
+fn a_reserved_argument_may_repeat_what_seedbed_sets() {
+    for (component, word) in [
+        ("apiServer", "secure-port=6443"),
+        ("apiServer", "service-cluster-ip-range=10.96.0.0/12"),
+        ("apiServer", "etcd-servers=https://127.0.0.1:2379"),
+        ("apiServer", "etcd-cafile=/etc/kubernetes/pki/etcd/ca.crt"),
+        ("controllerManager", "secure-port=10257"),
+        ("scheduler", "secure-port=10259"),
+        ("etcd", "data-dir=/var/lib/etcd"),
+        ("etcd", "peer-key-file=/etc/kubernetes/pki/etcd/peer.key"),
+        ("kubelet", "kubeconfig=/etc/kubernetes/kubelet.conf"),
+    ] {
+        assert_eq!(said(&with(component, word)), "", "{word}");
+        let other = said(&with(component, &format!("{word} {word}0")));
+        assert!(
+            other.contains("[1]: ") && !other.contains("[0]: "),
+            "{other}"
+        );
+        let mut wrong = with(component, word);
+        wrong["replicas"] = json!(2);
+        assert!(!said(&wrong).contains("must not be set"), "{word}");
+    }
+    // These are right for only one machine, or for workers.
+    for (component, word) in [
+        ("apiServer", "advertise-address=198.18.0.11"),
+        ("kubelet", "hostname-override=cp-1"),
+        (
+            "kubelet",
+            "bootstrap-kubeconfig=/etc/kubernetes/bootstrap-kubelet.conf",
+        ),
+    ] {
+        assert!(
+            said(&with(component, word)).contains("must not be set"),
+            "{word}"
+        );
+    }
+}
+
+#[test]
+fn workers_and_etcd_machines_may_repeat_their_arguments_too() {
+    let control_plane = minimal::control_plane(json!({}));
+    let inputs = node_pool::Inputs {
+        control_plane: Some(&control_plane),
+        ..node_pool::Inputs::default()
+    };
+    let of_worker = |words: &str| {
+        let machines = [
+            json!({"name": "w-1", "kubeletExtraArgs": args(words)}),
+            json!({"name": "w-2"}),
+        ];
+        let pool = minimal::node_pool(json!({"spec": {"machines": machines}}));
+        node_pool::resolve(&pool, &inputs).is_ok()
+    };
+    assert!(of_worker(
+        "hostname-override=w-1 bootstrap-kubeconfig=/etc/kubernetes/bootstrap-kubelet.conf"
+    ));
+    assert!(!of_worker("hostname-override=w-2"));
+    let of_member = |words: &str| {
+        let object = minimal::etcd_cluster(json!({"spec": {"extraArgs": args(words)}}));
+        etcd_cluster::resolve(&object, &ReferencedData::default()).is_ok()
+    };
+    assert!(of_member("data-dir=/var/lib/etcd") && !of_member("data-dir=/srv/etcd"));
+}
+
+#[test]
+fn arguments_of_a_kubelet_are_checked_without_their_quotes() {
+    assert_eq!(
+        said(&with(
+            "kubelet",
+            "provider-id=lab://'7' max-pods=\"50\" hairpin-mode='none'"
+        )),
+        ""
+    );
+    let found = said(&with("kubelet", "image-gc-high-threshold='50'"));
+    assert!(found.contains("(50 by argument"), "{found}");
+}
