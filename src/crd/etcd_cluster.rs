@@ -93,7 +93,7 @@ pub struct EtcdClusterSpec {
     pub image_repository: Option<String>,
     /// Tag of the image. Default `<version>-0`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 128))]
+    #[schemars(length(min = 1, max = 200))]
     #[x_kube(validation = rules::image_tag())]
     pub image_tag: Option<String>,
     /// Data directory on the machine. Default `/var/lib/etcd`. Immutable.

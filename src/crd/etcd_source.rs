@@ -23,7 +23,7 @@ pub struct EtcdSource {
     pub image_repository: Option<String>,
     /// Stacked: tag of the etcd image. Default: what kubeadm of this version uses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 128))]
+    #[schemars(length(min = 1, max = 200))]
     #[x_kube(validation = rules::image_tag())]
     pub image_tag: Option<String>,
     /// Stacked: arguments of etcd.

@@ -240,8 +240,8 @@ pub fn image_repository(field: &str) -> Rule {
 
 pub fn image_tag() -> Rule {
     rule(
-        "self.matches('^[A-Za-z0-9_][A-Za-z0-9_.-]*$')",
-        "imageTag must be a tag such as 3.7.0-0: letters, digits, '_', '.' and '-'",
+        "self.matches('^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}(@sha256:[0-9a-f]{64})?$')",
+        "imageTag must be a tag such as 3.7.0-0: at most 128 letters, digits, '_', '.' and '-', and optionally @sha256: and a digest",
     )
 }
 

@@ -154,6 +154,15 @@ pub struct InitialCluster {
     pub state: InitialClusterState,
 }
 
+impl EtcdMembers {
+    /// The tag of the image, without a digest.
+    #[doc(hidden)]
+    pub fn tag(&self) -> &str {
+        let name = self.image.split('@').next().unwrap_or_default();
+        name.rsplit(':').next().unwrap_or_default()
+    }
+}
+
 impl InitialCluster {
     /// For a control plane whose machines have no members, because its etcd is external.
     pub fn of_nobody() -> Self {

@@ -62,8 +62,7 @@ pub(super) fn volumes(etcd: &EtcdMembers, certificates_dir: &str) -> Volumes {
 
 /// Minor release of the members, if the tag of their image says it.
 pub(super) fn minor(etcd: &EtcdMembers) -> Option<u32> {
-    let (_, tag) = etcd.image.rsplit_once(':')?;
-    versions::etcd_minor(tag)
+    versions::etcd_minor(etcd.tag())
 }
 
 /// A member that does not find itself in `--initial-cluster`, under the URL that it advertises,

@@ -56,10 +56,10 @@ pub fn etcd_minor(version: &str) -> Option<u32> {
     etcd_release(version).map(|(minor, _)| minor)
 }
 
-/// Minor and patch release in a version or image tag of etcd 3: 7 and 1 for `3.7.1` and `v3.7.1-0`.
+/// Minor and patch release in a version or image tag of etcd 3: 7 and 1 for `3.7.1`, `v3.7.1-0` and `3.7.1@sha256:…`.
 pub fn etcd_release(version: &str) -> Option<(u32, u32)> {
     let version = version.strip_prefix('v').unwrap_or(version);
-    let mut numbers = version.split(['.', '-']).map(|part| part.parse().ok());
+    let mut numbers = version.split(['.', '-', '@']).map(|part| part.parse().ok());
     match (numbers.next()?, numbers.next()?, numbers.next()?) {
         (Some(3), Some(minor), Some(patch)) => Some((minor, patch)),
         _ => None,

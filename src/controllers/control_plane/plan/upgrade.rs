@@ -322,7 +322,7 @@ pub fn unreachable_etcd(observed: &Observed, resolved: &ControlPlane) -> Option<
     // A tag that was accepted once is not checked again, whatever members report.
     let cluster = observed.etcd.as_ref();
     let cluster = cluster.filter(|cluster| cluster.spec.image_tag.as_deref() != chosen)?;
-    let usual = || resolved.etcd.stacked()?.image.rsplit(':').next();
+    let usual = || Some(resolved.etcd.stacked()?.tag());
     let tag = chosen.or_else(usual)?;
     let (minor, _) = etcd_release(tag)?;
     let runs = oldest_member(cluster)?;

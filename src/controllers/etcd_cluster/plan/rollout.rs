@@ -193,8 +193,7 @@ fn release_fault(tag: &str, runs: (u32, u32)) -> Option<String> {
 
 /// One entry for each member that has reported its release: why the version of the spec cannot run beside it, if it cannot.
 fn release_faults(object: &crd::EtcdCluster, cluster: &EtcdCluster) -> Vec<Option<String>> {
-    let tag = cluster.members.image.rsplit(':').next();
-    let tag = tag.unwrap_or_default();
+    let tag = cluster.members.tag();
     // `spec.version` takes no suffix.
     let chosen = match object.spec.image_tag {
         Some(_) => tag,

@@ -144,17 +144,26 @@ pub fn image_repository(checker: &mut Checker, path: &str, text: &str) -> bool {
     ok
 }
 
-/// Checks the tag of an image.
+/// Checks the tag of an image, which a digest may follow.
 pub fn image_tag(checker: &mut Checker, path: &str, text: &str) -> bool {
     let word = |b: &u8| b.is_ascii_alphanumeric() || *b == b'_';
-    let bytes = text.as_bytes();
+    let is_digest = |digest: &str| {
+        digest.len() == 64
+            && digest
+                .bytes()
+                .all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f'))
+    };
+    let pinned = text
+        .split_once("@sha256:")
+        .filter(|(_, digest)| is_digest(digest));
+    let bytes = pinned.map_or(text, |(tag, _)| tag).as_bytes();
     let ok = bytes.len() <= 128
         && bytes.first().is_some_and(word)
         && bytes.iter().all(|b| word(b) || matches!(b, b'.' | b'-'));
     if !ok {
         let message = format!(
             "{} is not an image tag; use at most 128 letters, digits, '_', '.' and '-', not \
-             beginning with '.' or '-'",
+             beginning with '.' or '-', and optionally @sha256: and a digest",
             show(text)
         );
         checker.invalid(path, message);

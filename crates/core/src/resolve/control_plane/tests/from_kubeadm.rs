@@ -108,3 +108,27 @@ fn arguments_of_a_kubelet_are_checked_without_their_quotes() {
     let found = said(&with("kubelet", "image-gc-high-threshold='50'"));
     assert!(found.contains("(50 by argument"), "{found}");
 }
+
+#[test]
+fn a_digest_may_follow_an_image_tag() {
+    let pinned = |tag: &str| json!({"imageTag": format!("{tag}@sha256:{}", "5e".repeat(32))});
+    let spec = json!({"etcd": pinned("3.6.9"), "coreDNS": pinned("v1.14.0")});
+    let object: crd::ControlPlane = minimal::three_machines(json!({"spec": spec}));
+    let resolved = resolve(&object, &Inputs::default()).unwrap();
+    let images = resolved.images();
+    assert_eq!(
+        images
+            .iter()
+            .filter(|image| image.ends_with("5e5e"))
+            .count(),
+        2
+    );
+    assert_eq!(
+        resolved.control_plane.etcd.stacked().unwrap().tag(),
+        "3.6.9"
+    );
+    assert!(said(&json!({"etcd": pinned("3.5.9")})).contains("is older than etcd 3.6"));
+    for tag in [pinned(""), json!({"imageTag": "v1@sha256:5e"})] {
+        assert!(said(&json!({"coreDNS": tag})).contains("is not an image tag"));
+    }
+}
