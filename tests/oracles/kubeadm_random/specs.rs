@@ -207,7 +207,7 @@ fn kubelet() -> Values {
             "shutdownGracePeriodByPodPriority": [[{"priority": 1000, "shutdownGracePeriodSeconds": 20}]],
             "staticPodPath": ["/etc/kubernetes/manifests"],
             "systemReserved": [{"cpu": "100m"}],
-            "tlsCipherSuites": [["TLS_AES_128_GCM_SHA256"]],
+            "tlsCipherSuites": [["TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"]],
             "tlsMinVersion": ["VersionTLS13"],
         }),
     );

@@ -26,6 +26,11 @@ impl Fault {
         }
     }
 
+    /// The fault of a flag's value, for the field of a file that takes the same values.
+    pub(super) fn of(self, field: &str) -> Self {
+        Self::new("", format!("{field}: {}", self.what), self.fix)
+    }
+
     /// The same fault with another fix, for a setting that has to be changed elsewhere.
     pub(crate) fn with_fix(self, fix: &str) -> Self {
         Self {

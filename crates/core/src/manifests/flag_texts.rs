@@ -1,7 +1,10 @@
 //! Flags whose type accepts any text, but whose program accepts only some values.
 
 use super::ArgOwner;
+use super::args::last_value;
 use super::faults::Fault;
+use super::parse_go_bool;
+use crate::crd::Arg;
 use crate::domain::{is_go_duration, show};
 
 /// The cipher suites of Go's `crypto/tls`, and the two older names that Kubernetes and etcd still take.
@@ -34,6 +37,55 @@ const CIPHER_SUITES: [&str; 27] = [
     "TLS_RSA_WITH_AES_256_GCM_SHA384",
     "TLS_RSA_WITH_RC4_128_SHA",
 ];
+
+/// Below TLS 1.3, a server in Go does not start with HTTP/2 and a list that has neither (`http2.ConfigureServer`).
+const OF_HTTP2: [&str; 2] = [
+    "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256",
+    "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
+];
+
+/// What is wrong with a list of cipher suites for HTTP/2, and the fix.
+pub(super) fn lacks_http2(suites: &[&str]) -> Option<(&'static str, String)> {
+    let lacks = !suites.is_empty() && !suites.iter().any(|suite| OF_HTTP2.contains(suite));
+    let what = "lacks the suite that HTTP/2 needs, without which the server does not start";
+    lacks.then(|| (what, format!("add {}", OF_HTTP2.join(" and "))))
+}
+
+/// Settings of TLS with which a static pod does not start: the index of an argument, and why it is refused.
+pub(super) fn tls_fault(owner: ArgOwner, args: &[Arg]) -> Option<(usize, String)> {
+    let at = |name: &str| args.iter().rposition(|arg| arg.name == name);
+    let only_13 = matches!(
+        last_value(args, "tls-min-version"),
+        Some("TLS1.3" | "VersionTLS13")
+    );
+    if only_13 && last_value(args, "tls-max-version") == Some("TLS1.2") {
+        return Some((
+            at("tls-max-version")?,
+            "is below tls-min-version; remove one of them".to_owned(),
+        ));
+    }
+    let (index, lists) = match owner {
+        // Its settings are checked together with its file.
+        ArgOwner::Kubelet => return None,
+        ArgOwner::Etcd => at("cipher-suites").map(|index| (index, &args[index..]))?,
+        // These lists add up.
+        _ => (at("tls-cipher-suites")?, args),
+    };
+    let lists = lists.iter().filter(|arg| arg.name == args[index].name);
+    let suites = lists.flat_map(|arg| arg.value.split(','));
+    let suites: Vec<&str> = suites.filter(|suite| !suite.is_empty()).collect();
+    if only_13 && owner == ArgOwner::Etcd && !suites.is_empty() {
+        return Some((
+            index,
+            "cannot stand beside tls-min-version=TLS1.3; remove one of them".to_owned(),
+        ));
+    }
+    let no_http2 = last_value(args, "disable-http2-serving").and_then(parse_go_bool) == Some(true);
+    // An unknown name is reported elsewhere, or is a variable.
+    let is_known = suites.iter().all(|suite| CIPHER_SUITES.contains(suite));
+    let (what, fix) = lacks_http2(&suites).filter(|_| is_known && !only_13 && !no_http2)?;
+    Some((index, format!("{what}; {fix}")))
+}
 
 const AUDIT_MODES: &[&str] = &["batch", "blocking", "blocking-strict"];
 const SIGNATURES: &[&str] = &[

@@ -3,6 +3,7 @@
 
 use k8s_openapi::api::core::v1::EnvVar;
 
+use super::flag_texts::tls_fault;
 use crate::crd::{Arg, Check, PatchTarget};
 use crate::domain::show;
 use crate::machine::STATIC_PODS;
@@ -316,15 +317,16 @@ fn lacking_mode(args: &[Arg]) -> Option<(usize, String)> {
     Some((index, why))
 }
 
-/// Arguments that the API server does not accept together: the index of one, and why it is refused.
+/// Arguments that a component does not accept together: the index of one, and why it is refused.
 pub fn rival_args(owner: ArgOwner, args: &[Arg]) -> Vec<(usize, String)> {
     let has = |name: &str| args.iter().any(|arg| arg.name == name);
+    let mut found: Vec<_> = tls_fault(owner, args).into_iter().collect();
     if owner != ArgOwner::ApiServer {
-        return Vec::new();
+        return found;
     }
     let needed = ["oidc-issuer-url", "oidc-client-id"].into_iter();
     let missing: Vec<&str> = needed.filter(|name| !has(name)).collect();
-    let mut found = plugins_on_and_off(args);
+    found.extend(plugins_on_and_off(args));
     found.extend(modes_and_files(args));
     found.extend(lacking_mode(args));
     for (index, arg) in args.iter().enumerate() {

@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use super::ArgOwner;
 use super::faults::Fault;
+use super::flag_texts::{lacks_http2, unfit_text};
 use super::settings::{Settings, is_zero};
 use crate::domain::show;
 use crate::versions::field_range;
@@ -249,6 +251,7 @@ pub(super) fn kubelet_faults(settings: &Settings<'_>) -> Vec<Fault> {
     }
     faults.extend(soft_eviction_without_period(settings));
     faults.extend(wrong_enforcement(settings));
+    faults.extend(wrong_tls(settings));
     if settings.is("runOnce", true) {
         let what = "is a mode that kubelets no longer have";
         faults.push(fault(settings, "runOnce", what, "remove it"));
@@ -331,6 +334,22 @@ fn wrong_enforcement(settings: &Settings<'_>) -> Option<Fault> {
     let twice = subjects.find(|subject| !seen.insert(*subject))?;
     let what = format!("has two entries for {twice}");
     Some(fault(settings, ENFORCED, &what, KEEP_ONE))
+}
+
+/// Unknown names in arguments are reported with the other values of flags.
+fn wrong_tls(settings: &Settings<'_>) -> Option<Fault> {
+    let (version, field) = (settings.text("tlsMinVersion"), "tlsCipherSuites");
+    let suites = settings.list(field);
+    for (field, flag, value) in [
+        ("tlsMinVersion", "tls-min-version", version),
+        (field, "tls-cipher-suites", &suites.join(",")),
+    ] {
+        if let Some(unfit) = unfit_text(ArgOwner::Kubelet, 0, flag, value) {
+            return settings.flag(field).is_none().then(|| unfit.of(field));
+        }
+    }
+    let (what, fix) = lacks_http2(&suites).filter(|_| version != "VersionTLS13")?;
+    Some(fault(settings, field, what, &fix))
 }
 
 fn one_of(texts: &[&str]) -> String {

@@ -82,6 +82,8 @@ const FLAGS: &[(&str, &str, Form)] = &[
     ("system-cgroups", "systemCgroups", Form::Text),
     ("system-reserved", "systemReserved", Form::Pairs('=')),
     ("system-reserved-cgroup", "systemReservedCgroup", Form::Text),
+    ("tls-cipher-suites", "tlsCipherSuites", Form::List),
+    ("tls-min-version", "tlsMinVersion", Form::Text),
     ("topology-manager-policy", "topologyManagerPolicy", Form::Text),
     ("topology-manager-scope", "topologyManagerScope", Form::Text),
 ];

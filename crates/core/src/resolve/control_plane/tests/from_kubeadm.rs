@@ -132,3 +132,63 @@ fn a_digest_may_follow_an_image_tag() {
         assert!(said(&json!({"coreDNS": tag})).contains("is not an image tag"));
     }
 }
+
+#[test]
+fn settings_of_tls_with_which_a_server_does_not_start_are_refused() {
+    let (strong, needed) = (
+        "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305",
+        "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
+    );
+    let suites = format!("tls-cipher-suites={strong}");
+    for component in ["apiServer", "controllerManager", "scheduler", "kubelet"] {
+        assert!(
+            said(&with(component, &suites)).contains("HTTP/2 needs"),
+            "{component}"
+        );
+        for more in [
+            "tls-min-version=VersionTLS13",
+            &format!("tls-cipher-suites={needed}"),
+        ] {
+            assert_eq!(said(&with(component, &format!("{more} {suites}"))), "");
+        }
+    }
+    assert_eq!(
+        said(&with(
+            "scheduler",
+            &format!("{suites} disable-http2-serving=true")
+        )),
+        ""
+    );
+    let kubelet = |config: Value| json!({"kubelet": {"config": config}});
+    for (spec, words) in [
+        (
+            with("etcd", &format!("cipher-suites={strong}")),
+            "HTTP/2 needs",
+        ),
+        (
+            with(
+                "etcd",
+                &format!("cipher-suites={needed} tls-min-version=TLS1.3"),
+            ),
+            "cannot stand beside",
+        ),
+        (
+            with("etcd", "tls-min-version=TLS1.3 tls-max-version=TLS1.2"),
+            "is below",
+        ),
+        (
+            kubelet(json!({"tlsCipherSuites": [strong]})),
+            "HTTP/2 needs",
+        ),
+        (
+            kubelet(json!({"tlsCipherSuites": [needed, "AES"]})),
+            "\"AES\" is not a cipher suite",
+        ),
+        (
+            kubelet(json!({"tlsMinVersion": "1.2"})),
+            "tlsMinVersion: \"1.2\" is not a version",
+        ),
+    ] {
+        assert!(said(&spec).contains(words), "{spec}: {}", said(&spec));
+    }
+}
