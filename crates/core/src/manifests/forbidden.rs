@@ -145,8 +145,9 @@ pub(super) const FORBIDDEN: &[ForbiddenArg] = &[
         owner: ArgOwner::ApiServer,
         name: "anonymous-auth",
         harmless: Some(true),
-        why: "the kubelet's probes are anonymous and would fail; to allow nothing else, give authentication-config \
-              a file that allows anonymous requests to /livez, /readyz and /healthz only",
+        why: "the kubelet's probes are anonymous and would fail; remove it, and give authentication-config a \
+              file that allows anonymous requests only to /livez, /readyz, /healthz and, for kubeadm join, \
+              /api/v1/namespaces/kube-public/configmaps/cluster-info",
     },
     of(ArgOwner::ControllerManager, "secure-port", PROBES),
     of(

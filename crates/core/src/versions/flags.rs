@@ -18,6 +18,9 @@ const KUBEADM_GATES: &str = "kubeadm-gate";
 /// A name counts as a misspelling of another above this similarity (`strsim::jaro_winkler`, 0 to 1).
 pub(super) const SIMILAR: f64 = 0.9;
 
+/// Most letters in which a misspelling differs. Names that only begin alike would get the value of another setting.
+const SLIPS: usize = 2;
+
 struct Flag {
     program: &'static str,
     name: &'static str,
@@ -197,7 +200,25 @@ fn similar<'a>(
     if stable.is_some() || (dropped_after.is_some() && !name.contains('/')) {
         return stable.map(|flag| flag.name);
     }
-    let alike = known.map(|flag| (strsim::jaro_winkler(flag.name, name), flag.name));
+    // Words that all exist are no misspelling, but another setting: `tls-max-version` is not `tls-min-version`.
+    let is_word = |word: &str| {
+        FLAGS
+            .iter()
+            .any(|flag| flag.name.split('-').any(|own| own == word))
+    };
+    let slips = if name.split('-').all(is_word) {
+        1
+    } else {
+        SLIPS
+    };
+    let is_near = |flag: &&Flag| {
+        let (own, given) = (flag.name.to_ascii_lowercase(), name.to_ascii_lowercase());
+        // An API may have another version, and a name may lack its end.
+        name.contains('/') || own.starts_with(&given) || strsim::osa_distance(&own, &given) <= slips
+    };
+    let alike = known
+        .filter(is_near)
+        .map(|flag| (strsim::jaro_winkler(flag.name, name), flag.name));
     let best = alike.max_by(|(a, _), (b, _)| a.total_cmp(b));
     best.filter(|(alike, _)| *alike > SIMILAR)
         .map(|(_, name)| name)
