@@ -4,7 +4,9 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use kube::ResourceExt;
+use kube::core::object::HasSpec;
+use kube::{Resource, ResourceExt};
+use serde::Serialize;
 
 use super::manifest::{Manifest, title};
 use crate::crd;
@@ -58,13 +60,13 @@ pub(super) fn resolve(manifest: &Manifest) -> Result<Objects, Unresolved> {
                 grow(&mut cluster.machines, &mut cluster.spares, object.spec.size);
                 cluster
             });
-            etcd_clusters.extend(noted(&mut wrong, title(object), resolved));
+            etcd_clusters.extend(noted(&mut wrong, object, resolved));
         }
     }
     let mut control_planes = Vec::new();
     for object in &manifest.control_planes {
         let resolved = control_plane(object, manifest, &etcd_clusters);
-        control_planes.extend(noted(&mut wrong, title(object), resolved));
+        control_planes.extend(noted(&mut wrong, object, resolved));
     }
     let mut node_pools = Vec::new();
     for object in &manifest.node_pools {
@@ -78,7 +80,7 @@ pub(super) fn resolve(manifest: &Manifest) -> Result<Objects, Unresolved> {
             Some(_) => node_pool::resolve(object, &inputs),
             None => Err(vec![no_control_plane(name)]),
         };
-        node_pools.extend(noted(&mut wrong, title(object), resolved));
+        node_pools.extend(noted(&mut wrong, object, resolved));
     }
     let names = names_of_workers(&node_pools);
     wrong.extend(names);
@@ -93,14 +95,31 @@ pub(super) fn resolve(manifest: &Manifest) -> Result<Objects, Unresolved> {
     }
 }
 
-fn noted<T>(
+fn noted<T, K: Resource<DynamicType = ()> + HasSpec<Spec: Serialize>>(
     wrong: &mut Vec<(String, Vec<Problem>)>,
-    object: String,
+    object: &K,
     resolved: Result<T, Vec<Problem>>,
 ) -> Option<T> {
+    let (resolved, problems) = match resolved {
+        Ok(resolved) => (Some(resolved), beyond_limits(object)),
+        Err(problems) => (None, problems),
+    };
+    if !problems.is_empty() {
+        wrong.push((title(object), problems));
+    }
     resolved
-        .map_err(|problems| wrong.push((object, problems)))
-        .ok()
+}
+
+/// What only the API server would refuse. `resolve` leaves that to it, and has better words for most other mistakes.
+pub(super) fn beyond_limits<K>(object: &K) -> Vec<Problem>
+where
+    K: Resource<DynamicType = ()> + HasSpec<Spec: Serialize>,
+{
+    let spec = serde_json::to_value(object.spec()).unwrap_or_default();
+    let found = crd::beyond_limits(&K::kind(&()), &spec).into_iter();
+    found
+        .map(|(path, message)| invalid(&path, message))
+        .collect()
 }
 
 fn control_plane(

@@ -293,7 +293,7 @@ pub struct ApiServer {
     /// Additional subject alternative names of the serving certificate: IP addresses, DNS names, wildcards
     /// such as `*.example.net`.
     #[serde(default, rename = "certSANs", skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 128), inner(length(min = 1, max = 253)))]
+    #[schemars(length(max = 512), inner(length(min = 1, max = 253)))]
     #[x_kube(validation = rules::sans("certSANs"))]
     pub cert_sans: Option<Vec<String>>,
 }

@@ -115,7 +115,7 @@ pub struct EtcdClusterSpec {
         rename = "serverCertSANs",
         skip_serializing_if = "Option::is_none"
     )]
-    #[schemars(length(max = 64), inner(length(min = 1, max = 253)))]
+    #[schemars(length(max = 512), inner(length(min = 1, max = 253)))]
     #[x_kube(validation = rules::sans("serverCertSANs"))]
     pub server_cert_sans: Option<Vec<String>>,
     /// Additional subject alternative names of the peer certificates.
@@ -124,7 +124,7 @@ pub struct EtcdClusterSpec {
         rename = "peerCertSANs",
         skip_serializing_if = "Option::is_none"
     )]
-    #[schemars(length(max = 64), inner(length(min = 1, max = 253)))]
+    #[schemars(length(max = 512), inner(length(min = 1, max = 253)))]
     #[x_kube(validation = rules::sans("peerCertSANs"))]
     pub peer_cert_sans: Option<Vec<String>>,
     /// Certificates and keys.

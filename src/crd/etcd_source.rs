@@ -40,7 +40,7 @@ pub struct EtcdSource {
         rename = "serverCertSANs",
         skip_serializing_if = "Option::is_none"
     )]
-    #[schemars(length(max = 64), inner(length(min = 1, max = 253)))]
+    #[schemars(length(max = 512), inner(length(min = 1, max = 253)))]
     #[x_kube(validation = rules::sans("serverCertSANs"))]
     pub server_cert_sans: Option<Vec<String>>,
     /// Stacked: additional subject alternative names of the peer certificates.
@@ -49,7 +49,7 @@ pub struct EtcdSource {
         rename = "peerCertSANs",
         skip_serializing_if = "Option::is_none"
     )]
-    #[schemars(length(max = 64), inner(length(min = 1, max = 253)))]
+    #[schemars(length(max = 512), inner(length(min = 1, max = 253)))]
     #[x_kube(validation = rules::sans("peerCertSANs"))]
     pub peer_cert_sans: Option<Vec<String>>,
     /// Stacked: when and how to remove a lost member.

@@ -18,6 +18,7 @@ use super::name::{explain_missing_name, object_name};
 use super::{by_hand, equivalents, host_files, repeated};
 use crate::bounds::Bound;
 use crate::cli::input;
+use crate::cli::objects::beyond_limits;
 use crate::cli::warnings::NO_ENDPOINT;
 use crate::crd::{
     Certificates, ControlPlane, ControlPlaneSpec, CoreDns, Endpoint, EtcdSource, ExternalEtcd,
@@ -68,7 +69,9 @@ pub fn translate(input: &[u8], name: Option<&str>) -> Result<Translation, Import
         notes.push(NO_ENDPOINT.to_owned());
     }
     let resolved = resolve(&control_plane, &Inputs::default());
-    let mut problems = resolved.err().unwrap_or_default();
+    let mut problems = resolved
+        .err()
+        .unwrap_or_else(|| beyond_limits(&control_plane));
     // Only now, because `resolve` leaves some checks of patched containers to the renderer.
     equivalents::startup_probes(&mut control_plane.spec, &documents, &mut notes);
     explain_missing_name(&control_plane, &mut problems);

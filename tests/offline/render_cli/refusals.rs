@@ -212,3 +212,19 @@ fn habits_from_kubeadm_get_one_message_with_the_fix() {
     let kubeadm = error_of("seedbed.dev/v1alpha1", "kubeadm.k8s.io/v1beta4");
     assert!(kubeadm.contains("`seedbed import -f FILE`"), "{kubeadm}");
 }
+
+/// The error of `ha.yaml` after this edit.
+fn refusal(edit: impl Fn(&str) -> String) -> String {
+    let folder = tempfile::tempdir().expect("folder");
+    let manifest = changed(folder.path(), &manifest("ha.yaml"), edit);
+    refused(&manifest, &folder.path().join("out"), None)
+}
+
+#[test]
+fn what_exceeds_a_limit_of_the_crd_is_refused() {
+    let commands = vec!["date"; 65].join(", ");
+    let config = format!("spec:\n  machineConfig: {{preCommands: [{commands}]}}");
+    let error = refusal(|text| text.replacen("spec:", &config, 1));
+    let wanted = "spec.machineConfig.preCommands: has 65 entries, and the API takes at most 64";
+    assert!(error.contains(wanted), "{error}");
+}

@@ -10,7 +10,7 @@ use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, stream};
 use kube::Client;
 use kube::api::PostParams;
-use seedbed::crd::all_crds;
+use seedbed::crd::{all_crds, beyond_limits};
 use serde_json::{Map, Value, json};
 
 /// Text that fits no format.
@@ -242,6 +242,18 @@ pub async fn are_refused(client: &Client) -> Result<()> {
         let (bad, accepted) = answer?;
         count += 1;
         fields.insert((bad.kind, bad.field.clone()));
+        // Offline commands have no API server.
+        let is_unseen = || {
+            beyond_limits(bad.kind, &bad.object["spec"]).is_empty()
+                && verdict::problems(bad.kind, &bad.object).is_empty()
+        };
+        if !accepted && is_unseen() {
+            let value: String = bad.value.to_string().chars().take(80).collect();
+            taken.push(format!(
+                "{} {}: {value}\n    only the API server refuses it",
+                bad.kind, bad.field
+            ));
+        }
         if !accepted || verdict::names(&verdict::problems(bad.kind, &bad.object), &bad.field) {
             continue;
         }

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use super::Checker;
+use crate::bounds::Bound;
 use crate::domain::{
     dns_subdomain, dns_subdomain_or_wildcard, is_absolute_path, is_below, is_label_value,
     is_qualified_name, parse_go_duration, show,
@@ -174,6 +175,17 @@ pub fn image_tag(checker: &mut Checker, path: &str, text: &str) -> bool {
 /// Checks subject alternative names: IP addresses, DNS names, or wildcards such as `*.example.net`.
 pub fn sans(checker: &mut Checker, path: &str, names: Option<&Vec<String>>) -> Vec<String> {
     let names = names.cloned().unwrap_or_default();
+    // The rest is for the other fields of a certificate, and for PEM.
+    let (bytes, limit) = (
+        names.iter().map(String::len).sum::<usize>(),
+        Bound::CertificatesBytes.limit() / 2,
+    );
+    if bytes > limit {
+        let message = format!(
+            "has {bytes} bytes of names, {limit} fit into a certificate; remove some, or use wildcards"
+        );
+        checker.invalid(path, message);
+    }
     for (index, name) in names.iter().enumerate() {
         if name.parse::<IpAddr>().is_err() && dns_subdomain_or_wildcard(name).is_err() {
             let message = format!(

@@ -192,3 +192,16 @@ fn settings_of_tls_with_which_a_server_does_not_start_are_refused() {
         assert!(said(&spec).contains(words), "{spec}: {}", said(&spec));
     }
 }
+
+/// Installers list every Node with several names.
+#[test]
+fn many_names_fit_into_a_certificate_unless_they_are_too_long_together() {
+    let with_names = |domain: &str| {
+        let names: Vec<String> = (0..500)
+            .map(|n| format!("node-{n}.{domain}.example.net"))
+            .collect();
+        said(&json!({"apiServer": {"certSANs": names}}))
+    };
+    assert_eq!(with_names("rack"), "");
+    assert!(with_names(&"a".repeat(60)).contains("32768 fit into a certificate"));
+}
