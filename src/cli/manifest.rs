@@ -16,13 +16,15 @@ use super::input;
 use crate::bounds::Bound;
 use crate::controllers::references::contents_of;
 use crate::crd::{ControlPlane, EtcdCluster, NodePool};
-use crate::domain::{list_items, unknown_fields};
+use crate::domain::{list_items, unknown_fields, untrusted};
 use crate::own_image::{self, HasAgent as _};
 use crate::resolve::fields::{ContentRef, ReferencedData};
 use crate::resolve::{control_plane, etcd_cluster, node_pool};
 use crate::yaml;
 
 const API_VERSION: &str = "seedbed.dev/v1alpha1";
+
+const KINDS: [&str; 4] = ["ControlPlane", "EtcdCluster", "NodePool", "EtcdRestore"];
 
 /// Stands for the operator's image where that is unknown. No registry can have this name.
 pub(super) const UNKNOWN_IMAGE: &str = "seedbed.invalid/image-of-the-operator";
@@ -46,6 +48,11 @@ pub(super) enum ManifestError {
         "{0} holds a kubeadm configuration; turn it into a ControlPlane with `seedbed import -f FILE`"
     )]
     Kubeadm(String),
+    #[error("{given} is no kind of Seedbed; write kind {nearest} and apiVersion {API_VERSION}")]
+    UnknownKind {
+        given: String,
+        nearest: &'static str,
+    },
     #[error("there are two objects {0}; remove one")]
     Twice(String),
     #[error(
@@ -126,7 +133,10 @@ pub(super) fn parse(
                 (version, Some("NodePool")) if version == API_VERSION => {
                     manifest.node_pools.push(own(&document)?);
                 }
-                _ => others.push(document),
+                _ => {
+                    is_foreign(&document)?;
+                    others.push(document);
+                }
             }
         }
     }
@@ -144,6 +154,27 @@ pub(super) fn parse(
     manifest.settle_namespace()?;
     manifest.add_contents(&others)?;
     Ok(manifest)
+}
+
+/// Checks that a document is not meant to be one of Seedbed's objects. It would be skipped, as if it had been deleted.
+fn is_foreign(document: &Value) -> Result<(), ManifestError> {
+    let [version, kind] =
+        ["/apiVersion", "/kind"].map(|field| untrusted(&text(document, field), 64));
+    let distance = |own: &&str| strsim::osa_distance(&own.to_lowercase(), &kind.to_lowercase());
+    let nearest = KINDS.into_iter().min_by_key(distance).unwrap_or_default();
+    let group = version.split_once('/').map(|(group, _)| group);
+    let is_ours = match group {
+        Some(group) => {
+            group.starts_with("seedbed.") || strsim::osa_distance(group, "seedbed.dev") <= 2
+        }
+        // Other projects have kinds of these names, but in a group.
+        None => distance(&nearest) == 0,
+    };
+    if !is_ours || (version == API_VERSION && kind == nearest) {
+        return Ok(());
+    }
+    let given = format!("{kind:?} of {version:?}");
+    Err(ManifestError::UnknownKind { given, nearest })
 }
 
 impl Manifest {
@@ -327,12 +358,25 @@ where
     *object.status_mut() = None;
     let known = serde_json::to_value(object.spec()).unwrap_or_default();
     let unknown = unknown_fields("spec", &document["spec"], &known);
-    match unknown.into_iter().next() {
+    // A field of the spec that lacks its indentation.
+    let beside = document
+        .as_object()
+        .into_iter()
+        .flat_map(|fields| fields.keys());
+    let beside = beside.filter(|name| {
+        !["apiVersion", "kind", "metadata", "spec", "status", "sops"].contains(&name.as_str())
+    });
+    match unknown
+        .into_iter()
+        .map(|unknown| unknown.path)
+        .chain(beside.cloned())
+        .next()
+    {
         None => Ok(object),
-        Some(unknown) => Err(ManifestError::UnknownField {
+        Some(field) => Err(ManifestError::UnknownField {
             kind: text(document, "/kind"),
             name: text(document, "/metadata/name"),
-            field: unknown.path,
+            field,
         }),
     }
 }

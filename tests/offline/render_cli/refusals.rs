@@ -122,8 +122,8 @@ fn mistakes_are_named_with_their_field() {
         ),
         (
             "ha.yaml",
-            "kind: ControlPlane",
-            "kind: Deployment",
+            "seedbed.dev/v1alpha1",
+            "example.net/v1",
             "holds no ControlPlane, EtcdCluster or NodePool",
         ),
         ("ha.yaml", "spec:", "spec: [", "is not YAML"),
@@ -227,4 +227,39 @@ fn what_exceeds_a_limit_of_the_crd_is_refused() {
     let error = refusal(|text| text.replacen("spec:", &config, 1));
     let wanted = "spec.machineConfig.preCommands: has 65 entries, and the API takes at most 64";
     assert!(error.contains(wanted), "{error}");
+}
+
+#[test]
+fn a_misspelt_object_is_not_skipped() {
+    let beside = |head: &str| format!("\n---\n{head}\nmetadata: {{name: other}}\n");
+    for (head, nearest) in [
+        (
+            "apiVersion: seedbed.dev/v1alpha1\nkind: ETCDCluster",
+            "EtcdCluster",
+        ),
+        (
+            "apiVersion: seedbed.dev/v1alpha1\nkind: WorkerPool",
+            "NodePool",
+        ),
+        ("apiVersion: seedbed.dev/v1\nkind: NodePool", "NodePool"),
+        (
+            "apiVersion: sedbed.dev/v1alpha1\nkind: NodePool",
+            "NodePool",
+        ),
+        ("kind: NodePool", "NodePool"),
+    ] {
+        let error = refusal(|text| text.to_owned() + &beside(head));
+        assert!(
+            error.contains(&format!("; write kind {nearest} and ")),
+            "{error}"
+        );
+    }
+    let error = refusal(|text| text.replacen("spec:", "taints: []\nspec:", 1));
+    assert!(error.contains("unknown field taints"), "{error}");
+    let folder = tempfile::tempdir().expect("folder");
+    let foreign = beside("apiVersion: karpenter.sh/v1\nkind: NodePool");
+    let manifest = changed(folder.path(), &manifest("ha.yaml"), |text| {
+        text.to_owned() + &foreign
+    });
+    rendered(&manifest, &folder.path().join("out"), None);
 }
