@@ -9,6 +9,7 @@ mod ignored;
 mod output;
 pub(super) mod pki_folder;
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::error::Error;
 use std::io::Write;
@@ -16,7 +17,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use super::machines::{self, RenderError, Rendered};
+use super::machines::{self, Holder, RenderError, Rendered};
 use super::manifest;
 use super::objects::{self, Objects};
 use super::warnings::{KUBELET, unknown_settings, warnings};
@@ -83,11 +84,16 @@ pub(super) fn render(args: &Render, out: &mut impl Write) -> Result<(), Box<dyn 
     let pki_path = args.pki.clone().unwrap_or_else(|| args.output.join(PKI));
     let (pki, now) = (PkiFolder::open(&pki_path)?, Clock::system().now());
     let token: Token = PLACEHOLDER.parse()?;
-    let rendered = machines::render(&objects, |of| pki.complete(of, now), Some(&token))?;
+    let of_cas = RefCell::new(BTreeSet::new());
+    let keys = |of: Holder<'_>| {
+        let keys = pki.complete(of, now);
+        keys.inspect(|keys| of_cas.borrow_mut().extend(keys.warning(of)))
+    };
+    let rendered = machines::render(&objects, keys, Some(&token))?;
     let mut warned = warned(&objects, &rendered);
-    let again =
-        |objects: &Objects| machines::render(objects, |of| pki.complete(of, now), Some(&token));
-    for warning in ignored::warnings(&manifest, |objects| again(objects).err()) {
+    let again = |objects: &Objects| machines::render(objects, keys, Some(&token)).err();
+    let of_checks = ignored::warnings(&manifest, again);
+    for warning in of_cas.take().into_iter().chain(of_checks) {
         warned += &format!("warning: {warning}\n");
     }
     let is_alone = rendered.len() == 1;

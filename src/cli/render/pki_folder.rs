@@ -6,6 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::cli::machines::{Credentials, Holder};
+use crate::conditions::ca_ends_first;
 use crate::crd;
 use crate::domain::{ControlPlane, InitialCluster, InitialClusterState, Machine, Member, NodeName};
 use crate::manifests::ManifestError;
@@ -63,6 +64,13 @@ fn lines(problems: &[PkiProblem]) -> String {
 pub(in crate::cli) struct Pki {
     founding: InitialCluster,
     state: PkiState,
+}
+
+impl Pki {
+    /// The warning about a CA that expires before the certificates of `holder`.
+    pub(in crate::cli) fn warning(&self, holder: Holder<'_>) -> Option<String> {
+        ca_ends_first(&self.state.expiries(&holder.inventory().ok()?))
+    }
 }
 
 impl Credentials for Pki {

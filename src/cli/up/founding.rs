@@ -62,6 +62,9 @@ impl<'a> Founding<'a> {
             }
         }
         let keys = pki.complete(Holder::ControlPlane(control_plane), now)?;
+        if let Some(warning) = keys.warning(Holder::ControlPlane(control_plane)) {
+            crate::deliver::say("warning", &warning);
+        }
         let members = keys.founding(&control_plane.machines[0]);
         if let Some(problem) = ledger::moved(&control_plane.machines, &members) {
             let path = state.path().display();

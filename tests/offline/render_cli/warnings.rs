@@ -128,3 +128,29 @@ fn what_an_ignored_check_finds_is_a_warning() {
         ],
     );
 }
+
+#[test]
+fn a_ca_that_expires_before_its_certificates_gets_a_warning_with_the_date() {
+    use seedbed::pki::Ca;
+
+    let folder = tempfile::tempdir().expect("a folder");
+    let (pki, now) = (
+        folder.path().join("pki"),
+        seedbed::runtime::clock::Clock::system().now(),
+    );
+    let validity = std::time::Duration::from_secs(90 * 24 * 3600);
+    let ca = seedbed::pki::issue::issue_ca(Ca::Cluster, Default::default(), validity, now).unwrap();
+    std::fs::create_dir_all(pki.join("prod-ca")).unwrap();
+    std::fs::write(pki.join("prod-ca/tls.crt"), &ca.certificate_pem).unwrap();
+    std::fs::write(pki.join("prod-ca/tls.key"), &*ca.key_pem).unwrap();
+    let said = rendered(
+        &super::manifest("ha.yaml"),
+        &folder.path().join("out"),
+        Some(&pki),
+    );
+    let day = (now + validity).strftime("%F");
+    assert!(
+        said.contains(&format!("warning: CA prod-ca/tls.crt expires at {day}")),
+        "{said}"
+    );
+}

@@ -9,6 +9,7 @@ use super::{
     STALLED, State, UP_TO_DATE,
 };
 use crate::domain::{CERTIFICATES_PATH, Problem, ProblemReason, untrusted};
+use crate::pki::secret_names::CERTIFICATE;
 
 /// Certificates that expire within this time are reported.
 const EXPIRY_NOTICE: SignedDuration = SignedDuration::from_hours(30 * 24);
@@ -133,7 +134,9 @@ impl Conditions {
         };
         let left = expiry.duration_since(now);
         let (valid, reason, text) = if left > EXPIRY_NOTICE {
-            (true, Reason::AsDesired, adopted)
+            let notes = ca_ends_first(expiries).into_iter().chain([adopted]);
+            let notes: Vec<String> = notes.filter(|note| !note.is_empty()).collect();
+            (true, Reason::AsDesired, notes.join("; "))
         } else if left.is_positive() {
             let text = format!("{name} expires at {expiry}");
             (true, Reason::CertificatesExpiring, text)
@@ -158,4 +161,17 @@ impl Conditions {
 /// The certificate that expires first.
 pub fn first_to_expire(expiries: &BTreeMap<String, Timestamp>) -> Option<(&String, &Timestamp)> {
     expiries.iter().min_by_key(|(_, expiry)| **expiry)
+}
+
+/// The warning about a CA that expires before the other certificates, whose dates then promise too much. One day is allowed for,
+/// because a CA is older than what it signs.
+#[doc(hidden)]
+pub fn ca_ends_first(expiries: &BTreeMap<String, Timestamp>) -> Option<String> {
+    let is_ca = |name: &str| name.rsplit('/').next() == Some(CERTIFICATE);
+    let (cas, leaves): (Vec<_>, Vec<_>) = expiries.iter().partition(|(name, _)| is_ca(name));
+    let (name, expiry) = cas.into_iter().min_by_key(|(_, expiry)| **expiry)?;
+    let last = leaves.into_iter().map(|(_, expiry)| *expiry).max()?;
+    (last.duration_since(*expiry) > SignedDuration::from_hours(24)).then(|| {
+        format!("CA {name} expires at {expiry}, before other certificates; the cluster stops working then, and Seedbed cannot rotate it")
+    })
 }
