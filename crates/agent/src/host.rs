@@ -15,7 +15,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::changes::ChangeError;
 use super::journal::Journal;
-use super::{Settings, disk, program};
+use super::{Settings, checkpoints, disk, program};
 use crate::bounds::Bound;
 use crate::domain::{KubeVersion, shell_word, untrusted};
 
@@ -39,6 +39,8 @@ const GLANCES: u32 = 20;
 /// A drop-in that keeps the kubelet from starting while static pods end. A unit with `Upholds=kubelet.service`, as in Flatcar's
 /// extension for Kubernetes, starts a stopped kubelet again at once.
 const HOLD: &str = "/run/systemd/system/kubelet.service.d/00-seedbed-hold.conf";
+
+const STOP: [&str; 2] = ["stop", "kubelet"];
 
 /// Timeout of `systemctl`. systemd kills a service that does not stop within 90 seconds.
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -203,7 +205,14 @@ pub(super) fn restart(
     ends_pods: bool,
     end_pods: impl Fn() -> Result<(), String>,
 ) -> Result<(), String> {
-    restart_kubelet(ends_pods, Path::new(HOLD), systemctl, end_pods)
+    let tidily = |arguments: &[&str]| {
+        systemctl(arguments)?;
+        if arguments == STOP {
+            checkpoints::remove_stale();
+        }
+        Ok(())
+    };
+    restart_kubelet(ends_pods, Path::new(HOLD), tidily, end_pods)
 }
 
 /// Restarts the kubelet whatever else fails: without it, nothing starts again, not even with the old files.
@@ -218,7 +227,7 @@ fn restart_kubelet(
         tracing::warn!(%error, "cannot keep the kubelet stopped");
     }
     // Waits for the old one to end, so that whatever answers afterwards is the new one.
-    let stopped = systemctl(&["stop", "kubelet"]);
+    let stopped = systemctl(&STOP);
     let ended = stopped.and_then(|()| if ends_pods { end_pods() } else { Ok(()) });
     if let Err(error) = disk::unless_missing(fs::remove_file(hold)) {
         tracing::warn!(%error, "the kubelet waits until this process ends");

@@ -27,6 +27,7 @@
 )]
 
 mod changes;
+mod checkpoints;
 pub mod clock;
 mod crash_loop;
 mod disk;

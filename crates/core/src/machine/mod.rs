@@ -59,6 +59,7 @@ pub use report::{
 };
 pub use running::{
     PodProbe, etcd_folders, kubelet_probe, main_image, new_in_manifest, pod_probe, says_the_same,
+    stale_checkpoints,
 };
 pub use steps::{API_SERVER_PAUSE, RestartStep, needed_steps, restart_steps};
 

@@ -202,12 +202,38 @@ pub fn kubelet_probe(configuration: &[u8], arguments: &[u8]) -> Option<PodProbe>
     })
 }
 
+/// The checkpoints of the CPU and memory managers that a kubelet with these files may not start with: those of another policy,
+/// and static ones in which no container has anything, because other reservations make them invalid. `read` gets a path.
+#[doc(hidden)]
+pub fn stale_checkpoints(
+    configuration: &[u8],
+    arguments: &[u8],
+    read: impl Fn(&str) -> Option<String>,
+) -> Vec<String> {
+    let Some(configuration) = parsed(configuration) else {
+        return Vec::new();
+    };
+    let arguments = String::from_utf8_lossy(arguments);
+    let folder = argument(&arguments, "root-dir").unwrap_or("/var/lib/kubelet");
+    let stale = ["cpu", "memory"].into_iter().filter_map(|manager| {
+        let path = format!("{folder}/{manager}_manager_state");
+        let text = read(&path)?.to_lowercase();
+        let checkpoint: serde_json::Value = serde_json::from_str(&text).ok()?;
+        let wanted = argument(&arguments, &format!("{manager}-manager-policy"));
+        let wanted = wanted.or(configuration[format!("{manager}ManagerPolicy")].as_str());
+        let is_static = wanted.is_some_and(|policy| policy.eq_ignore_ascii_case("static"));
+        let was_static = checkpoint["policyname"].as_str()? == "static";
+        (is_static != was_static || (is_static && !text.contains("entries"))).then_some(path)
+    });
+    stale.collect()
+}
+
 /// The value of a kubelet's argument in a text that has some. The last one counts. Kubelets take `_` for `-` in names.
 fn argument<'a>(text: &'a str, name: &str) -> Option<&'a str> {
     let mut words = text.rsplit(|c: char| c.is_whitespace() || c == '"');
     words.find_map(|word| {
         let (flag, value) = word.strip_prefix("--")?.split_once('=')?;
-        (flag.replace('_', "-") == name).then_some(value)
+        (flag.replace('_', "-") == name).then(|| value.trim_matches('\''))
     })
 }
 
