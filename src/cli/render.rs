@@ -18,10 +18,10 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use super::machines::{self, Holder, RenderError, Rendered};
-use super::manifest;
+use super::manifest::{self, Manifest, title};
 use super::objects::{self, Objects};
-use super::warnings::{KUBELET, unknown_settings, warnings};
-use crate::domain::ControlPlane;
+use super::warnings::{KUBELET, of_each_machine, templates, unknown_settings, warnings};
+use crate::domain::{ControlPlane, Workers};
 use crate::machine_config::Contents;
 use crate::own_image;
 use crate::pki::secret_names;
@@ -90,7 +90,7 @@ pub(super) fn render(args: &Render, out: &mut impl Write) -> Result<(), Box<dyn 
         keys.inspect(|keys| of_cas.borrow_mut().extend(keys.warning(of)))
     };
     let rendered = machines::render(&objects, keys, Some(&token))?;
-    let mut warned = warned(&objects, &rendered);
+    let mut warned = warned(&objects, &rendered) + &unexpanded(&manifest);
     let again = |objects: &Objects| machines::render(objects, keys, Some(&token)).err();
     let of_checks = ignored::warnings(&manifest, again);
     for warning in of_cas.take().into_iter().chain(of_checks) {
@@ -144,7 +144,17 @@ fn warned(objects: &Objects, rendered: &[Rendered]) -> String {
         }
     }
     for pool in &objects.node_pools {
-        for warning in unknown_settings(KUBELET, &pool.cluster.kubelet.config) {
+        let workers = match &pool.workers {
+            Workers::Listed(workers) => workers.iter().collect(),
+            // It stands for several.
+            Workers::Open { worker, .. } => vec![worker; 2],
+        };
+        let sockets = workers.iter().map(|worker| worker.cri_socket.as_str());
+        let shared = of_each_machine(&pool.cluster.kubelet, sockets.collect());
+        for warning in shared
+            .into_iter()
+            .chain(unknown_settings(KUBELET, &pool.cluster.kubelet.config))
+        {
             lines += &format!("warning: NodePool {}: {warning}\n", pool.name);
         }
     }
@@ -155,6 +165,31 @@ fn warned(objects: &Objects, rendered: &[Rendered]) -> String {
     if agents.flatten().any(|agent| agent.image == unknown) {
         lines += &format!(
             "warning: {unknown} stands for the image of agents; to boot from these files, set {variable} or spec.agent.image\n"
+        );
+    }
+    lines
+}
+
+/// A line for each template in the specs.
+fn unexpanded(manifest: &Manifest) -> String {
+    let control_planes = manifest
+        .control_planes
+        .iter()
+        .map(|of| (title(of), templates(&of.spec)));
+    let etcd_clusters = manifest
+        .etcd_clusters
+        .iter()
+        .map(|of| (title(of), templates(&of.spec)));
+    let node_pools = manifest
+        .node_pools
+        .iter()
+        .map(|of| (title(of), templates(&of.spec)));
+    let mut lines = String::new();
+    for (object, problems) in control_planes.chain(etcd_clusters).chain(node_pools) {
+        lines.extend(
+            problems
+                .iter()
+                .map(|problem| format!("warning: {object}: {problem}\n")),
         );
     }
     lines

@@ -1,6 +1,7 @@
 //! What may be a mistake in a ControlPlane, but works on some machines, so that nothing refuses it. Pure.
 
 mod pods;
+mod templates;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -8,10 +9,12 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use crate::crd::HostPathMount;
-use crate::domain::{ControlPlane, EtcdCredentials, show};
+use crate::domain::{ControlPlane, EtcdCredentials, Kubelet, show};
 use crate::machine::MachineSpec;
 use crate::manifests::read_by;
 use crate::versions::{newer_patch_note, unlisted_fields};
+
+pub(super) use templates::{is_template, templates};
 
 /// The path of the kubelet's settings in a spec, and the kind of its configuration file.
 pub(super) const KUBELET: (&str, &str) = ("spec.kubelet.config", "KubeletConfiguration");
@@ -57,6 +60,11 @@ pub(super) fn warnings(control_plane: &ControlPlane, machines: &[&MachineSpec]) 
         }
     }
     found.extend(external_etcd(control_plane, machines));
+    let sockets = control_plane
+        .machines
+        .iter()
+        .map(|machine| machine.cri_socket.as_str());
+    found.extend(of_each_machine(&control_plane.kubelet, sockets.collect()));
     found.extend(unknown_settings(KUBELET, &control_plane.kubelet.config));
     found.extend(unknown_settings(
         KUBE_PROXY,
@@ -77,6 +85,40 @@ pub(super) fn warnings(control_plane: &ControlPlane, machines: &[&MachineSpec]) 
                 found.push(warning);
             }
         }
+    }
+    found
+}
+
+/// The warnings about settings of all kubelets that belong to each machine. `sockets` has the container runtime's of each.
+pub(super) fn of_each_machine(kubelet: &Kubelet, sockets: Vec<&str>) -> Vec<String> {
+    let text = |field: &str| {
+        kubelet
+            .config
+            .get(field)?
+            .as_str()
+            .filter(|text| !text.is_empty())
+    };
+    let mut found = Vec::new();
+    let is_same = |one: &str, other: &str| {
+        one.replace("/var/run/", "/run/") == other.replace("/var/run/", "/run/")
+    };
+    if let Some(given) = text("containerRuntimeEndpoint")
+        && let Some(own) = sockets.iter().find(|own| !is_same(own, given))
+    {
+        found.push(format!(
+            "spec.kubelet.config.containerRuntimeEndpoint: is {}, but a machine's own socket replaces it, here {own}; set \
+             machines[].criSocket",
+            show(given)
+        ));
+    }
+    let has_id = text("providerID").is_some()
+        || kubelet
+            .extra_args
+            .iter()
+            .any(|arg| arg.name == "provider-id");
+    if has_id && sockets.len() > 1 {
+        let warning = "spec.kubelet: gives all Nodes one provider ID; remove it, and set machines[].providerID";
+        found.push(warning.to_owned());
     }
     found
 }

@@ -19,7 +19,7 @@ use super::{by_hand, equivalents, host_files, repeated};
 use crate::bounds::Bound;
 use crate::cli::input;
 use crate::cli::objects::beyond_limits;
-use crate::cli::warnings::NO_ENDPOINT;
+use crate::cli::warnings::{NO_ENDPOINT, is_template, templates};
 use crate::crd::{
     Certificates, ControlPlane, ControlPlaneSpec, CoreDns, Endpoint, EtcdSource, ExternalEtcd,
     FeatureGate, FreeForm, KeyAlgorithm, KubeProxy, Machine, Network, NodeKubelet,
@@ -77,6 +77,7 @@ pub fn translate(input: &[u8], name: Option<&str>) -> Result<Translation, Import
     explain_missing_name(&control_plane, &mut problems);
     by_hand::note_settings(&control_plane.spec, &mut notes);
     problems.extend(by_hand::patches(&documents));
+    problems.extend(templates(&control_plane.spec));
     Ok(Translation {
         control_plane,
         notes,
@@ -321,7 +322,11 @@ fn machines(
 }
 
 fn one(defaults: &Defaults, node: NodeRegistration, endpoint: ApiEndpoint) -> Machine {
-    let name = node.name.unwrap_or_default();
+    // A template stands for a name that only the machine knows.
+    let name = node
+        .name
+        .filter(|name| !is_template(name))
+        .unwrap_or_default();
     let address = endpoint.advertise_address.unwrap_or_default();
     let is_usual = |taints: &Vec<Taint>| match taints.as_slice() {
         [only] => {

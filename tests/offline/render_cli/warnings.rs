@@ -154,3 +154,25 @@ fn a_ca_that_expires_before_its_certificates_gets_a_warning_with_the_date() {
         "{said}"
     );
 }
+
+#[test]
+fn templates_and_shared_settings_of_single_machines_get_a_warning() {
+    let config = json!({"providerID": "lab://{{ v1.instance_id }}", "containerRuntimeEndpoint": "unix:///run/crio/crio.sock"});
+    let commands = [
+        "echo {{ ds.meta_data.name }}",
+        "ctr info --format '{{ .ID }}' $HOME",
+    ];
+    assert_warns(
+        json!({
+            "kubelet": {"config": config, "extraArgs": [{"name": "node-ip", "value": "${PRIVATE_IPV4}"}]},
+            "machineConfig": {"preCommands": commands},
+        }),
+        &[
+            "config.providerID: has a template or variable, which Seedbed does not expand; remove it, and give each machine",
+            "spec.kubelet.extraArgs[0]: has a template",
+            "spec.machineConfig.preCommands[0]: has a template",
+            "gives all Nodes one provider ID",
+            "set machines[].criSocket",
+        ],
+    );
+}
