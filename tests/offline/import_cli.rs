@@ -3,6 +3,7 @@
 //! Each folder of `tests/golden/import` has a configuration, the printed manifest and the printed notes.
 
 mod by_hand;
+mod installers;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};

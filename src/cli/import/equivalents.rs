@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use super::defaults::Defaults;
 use super::documents::{Document, all};
-use crate::crd::{ControlPlaneSpec, Patch};
+use crate::crd::{Arg, ControlPlaneSpec, Patch};
 use crate::domain::{Cidr, CidrError, parse_go_duration, show};
+use crate::machine::BOOTSTRAP_KUBECONFIG;
 use crate::manifests::ArgOwner;
 use crate::versions::{DEFAULT_REPOSITORY, etcd_minor};
 
@@ -22,6 +23,7 @@ pub(super) fn replace_refused(spec: &mut ControlPlaneSpec, notes: &mut Vec<Strin
         host_bits("serviceCIDRs", network.service_cidrs.as_mut(), notes);
     }
     leaf_validity(spec, notes);
+    own_credentials(spec, notes);
     // Another repository may lack kubeadm's tags. There the old tag stays, and `resolve` asks for a new one.
     if let Some(etcd) = &mut spec.etcd
         && etcd
@@ -37,6 +39,45 @@ pub(super) fn replace_refused(spec: &mut ControlPlaneSpec, notes: &mut Vec<Strin
              spec.version",
             show(&tag)
         ));
+    }
+}
+
+/// Leaves out arguments that name other files of kubeadm for a purpose for which Seedbed has its own.
+fn own_credentials(spec: &mut ControlPlaneSpec, notes: &mut Vec<String>) {
+    let mut remove = |path: &str, args: &mut Option<Vec<Arg>>, ends: &[(&str, &str)], why: &str| {
+        let is_meant = |arg: &mut Arg| {
+            ends.iter()
+                .any(|(name, end)| arg.name == *name && arg.value.ends_with(end))
+        };
+        for arg in args
+            .iter_mut()
+            .flat_map(|args| args.extract_if(.., is_meant))
+        {
+            notes.push(format!("{path}: {}: not needed, {why}", arg.name));
+        }
+        args.take_if(|args| args.is_empty());
+    };
+    let is_stacked = spec.has_stacked_etcd();
+    if let Some(api_server) = spec.api_server.as_mut().filter(|_| is_stacked) {
+        let ends = [
+            ("etcd-certfile", "/etcd/server.crt"),
+            ("etcd-keyfile", "/etcd/server.key"),
+        ];
+        let why = "API servers have a client certificate of their own";
+        remove(
+            "spec.apiServer.extraArgs",
+            &mut api_server.extra_args,
+            &ends,
+            why,
+        );
+    }
+    for machine in &mut spec.machines {
+        let path = format!("spec.machines[{}].kubeletExtraArgs", machine.name);
+        let (ends, why) = (
+            [("bootstrap-kubeconfig", BOOTSTRAP_KUBECONFIG)],
+            "the machine gets its certificate in its user data",
+        );
+        remove(&path, &mut machine.kubelet_extra_args, &ends, why);
     }
 }
 

@@ -1,4 +1,5 @@
-//! Arguments that only repeat what a field says, as Kubespray writes them. Seedbed refuses them, and sets them itself.
+//! Arguments that only repeat what a field says, as Kubespray writes them. Seedbed sets them itself, and would refuse
+//! them once that field or the list of machines changes.
 
 use super::defaults::Defaults;
 use crate::crd::{ApiServer, Arg, Component, ControlPlaneSpec, EtcdSource};

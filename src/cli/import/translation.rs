@@ -1,6 +1,7 @@
 //! Translates a kubeadm configuration into a ControlPlane.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use k8s_openapi::api::core::v1::Taint;
 use serde::Serialize;
@@ -92,7 +93,15 @@ fn control_plane(
 ) -> Result<ControlPlane, ImportError> {
     let defaults = Defaults::new();
     let cluster: ClusterConfiguration = read(only(documents, "ClusterConfiguration")?, notes)?;
-    let machines = machines(&defaults, documents, notes)?;
+    let kubelet_document = only(documents, "KubeletConfiguration")?;
+    let socket =
+        kubelet_document.and_then(|kubelet| kubelet.fields["containerRuntimeEndpoint"].as_str());
+    let machines = machines(
+        &defaults,
+        documents,
+        socket.filter(|socket| !socket.is_empty()),
+        notes,
+    )?;
     let init = only(documents, "InitConfiguration")?;
     let skips = skipped_addons(init);
     // kubeadm's own default.
@@ -139,7 +148,7 @@ fn control_plane(
     };
     let (kubelet, kube_proxy) = component_configurations(&spec);
     spec.kubelet = said(NodeKubelet {
-        config: component(only(documents, "KubeletConfiguration")?, &kubelet)?,
+        config: component(kubelet_document, &kubelet)?,
         ..NodeKubelet::default()
     });
     let proxy = only(documents, "KubeProxyConfiguration")?;
@@ -284,20 +293,22 @@ fn skipped_addons(init: Option<&Document>) -> SkippedAddons {
     }
 }
 
-/// The machine of `kubeadm init`, then those that join as control planes.
+/// The machine of `kubeadm init`, then those that join as control planes. Those that name no container runtime get the `socket` of
+/// all kubelets, which Seedbed would otherwise replace by its default.
 fn machines(
     defaults: &Defaults,
     documents: &[Document],
+    socket: Option<&str>,
     notes: &mut Vec<String>,
 ) -> Result<Vec<Machine>, ImportError> {
+    let of = |mut node: NodeRegistration, endpoint| {
+        node.cri_socket = node.cri_socket.or(socket.map(str::to_owned));
+        one(defaults, node, endpoint)
+    };
     let mut machines = Vec::new();
     if let Some(document) = only(documents, "InitConfiguration")? {
         let init: InitConfiguration = document.read(notes)?;
-        machines.push(one(
-            defaults,
-            init.node_registration,
-            init.local_api_endpoint,
-        ));
+        machines.push(of(init.node_registration, init.local_api_endpoint));
     }
     for document in all(documents, "JoinConfiguration") {
         if document.fields["controlPlane"].is_null() {
@@ -309,16 +320,47 @@ fn machines(
             continue;
         }
         let join: JoinConfiguration = document.read(notes)?;
-        let endpoint = join.control_plane.local_api_endpoint;
-        machines.push(one(defaults, join.node_registration, endpoint));
+        let joining = of(
+            join.node_registration,
+            join.control_plane.local_api_endpoint,
+        );
+        // Some installers write both configurations for each machine, and use one of them.
+        match machines
+            .iter()
+            .any(|known| is_same_machine(known, &joining))
+        {
+            true => notes.push(format!(
+                "{}: not taken over, an earlier document has the same machine",
+                document.place
+            )),
+            false => machines.push(joining),
+        }
     }
     if machines.is_empty() {
         let note = "spec.machines: no InitConfiguration names a machine; list those of the control plane, and raise \
                     spec.replicas if there are several";
-        notes.push(note.to_owned());
-        machines.push(machine(String::new(), String::new()));
+        let unknown = "spec.machines: only the machines know their criSocket, kubeletExtraArgs, taints and patches; add those \
+                       that are not the defaults";
+        notes.extend([note, unknown].map(str::to_owned));
+        machines.push(of(NodeRegistration::default(), ApiEndpoint::default()));
     }
     Ok(machines)
+}
+
+/// Whether name or address are the same, and neither differs. kubeadm finds out those that are left open.
+fn is_same_machine(one: &Machine, other: &Machine) -> bool {
+    let address = |machine: &Machine| {
+        machine
+            .address
+            .parse::<IpAddr>()
+            .ok()
+            .filter(|address| !address.is_unspecified())
+    };
+    let addresses = address(one)
+        .zip(address(other))
+        .map(|(one, other)| one == other);
+    let names = (!one.name.is_empty() && !other.name.is_empty()).then(|| one.name == other.name);
+    names.or(addresses) == Some(true) && addresses != Some(false)
 }
 
 fn one(defaults: &Defaults, node: NodeRegistration, endpoint: ApiEndpoint) -> Machine {
