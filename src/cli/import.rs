@@ -9,6 +9,7 @@
 //! they name no machines. Nobody can overlook an empty string, because API servers reject it.
 
 mod by_hand;
+mod cluster_api;
 mod defaults;
 mod documents;
 mod equivalents;
@@ -40,7 +41,7 @@ pub use translation::{Translation, translate};
 /// FILE has kubeadm's InitConfiguration and ClusterConfiguration, a JoinConfiguration for each further
 /// control-plane machine, and KubeletConfiguration and KubeProxyConfiguration if you have them. For a running
 /// cluster, give the output of `kubectl -n kube-system get configmap kubeadm-config kubelet-config kube-proxy
-/// -o yaml`.
+/// -o yaml`. FILE may also have a KubeadmControlPlane of Cluster API, with its Cluster.
 ///
 /// Prints the ControlPlane. On standard error, it names every setting that it does not take over, and what you
 /// have to fill in or correct before you can apply the ControlPlane. It makes a new cluster with these

@@ -5,7 +5,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::error::ImportError;
-use super::{left_out, v1beta3};
+use super::{cluster_api, left_out, v1beta3};
 use crate::bounds::Bound;
 use crate::domain::{UnknownField, list_items, unknown_fields, untrusted};
 use crate::yaml;
@@ -14,7 +14,12 @@ const V1BETA3: &str = "kubeadm.k8s.io/v1beta3";
 const KUBEADM: &[&str] = &["kubeadm.k8s.io/v1beta4", V1BETA3];
 
 /// Kinds that are translated, with the supported versions.
-const KINDS: [(&str, &[&str]); 5] = [
+const KINDS: [(&str, &[&str]); 7] = [
+    (cluster_api::KIND, cluster_api::VERSIONS),
+    (
+        cluster_api::CLUSTER,
+        &["cluster.x-k8s.io/v1beta2", "cluster.x-k8s.io/v1beta1"],
+    ),
     ("InitConfiguration", KUBEADM),
     ("ClusterConfiguration", KUBEADM),
     ("JoinConfiguration", KUBEADM),
@@ -32,7 +37,7 @@ const KEYS: [&str; 3] = ["ClusterConfiguration", "kubelet", "config.conf"];
 pub(super) struct Document {
     /// Where it is, for messages: `document 2, ClusterConfiguration`.
     pub(super) place: String,
-    kind: &'static str,
+    pub(super) kind: &'static str,
     /// A mapping without apiVersion and kind, in the form of the newest version.
     pub(super) fields: Value,
 }
@@ -166,7 +171,12 @@ fn configuration(
         });
     }
     let place = format!("{place}, {kind}");
-    let Some((kind, versions)) = KINDS.into_iter().find(|(known, _)| *known == kind) else {
+    // Many projects have a kind of this name.
+    let is_foreign = kind == cluster_api::CLUSTER && !given.starts_with("cluster.x-k8s.io/");
+    let Some((kind, versions)) = KINDS
+        .into_iter()
+        .find(|(known, _)| *known == kind && !is_foreign)
+    else {
         notes.push(format!(
             "{place}: not taken over, a ControlPlane has nothing of it"
         ));
@@ -192,7 +202,11 @@ fn configuration(
             format!("{place}: {field}: not taken over, kubeadm ignores it in v1beta3; write v1beta4 to have it")
         }));
     }
-    if versions == KUBEADM {
+    if versions == KUBEADM || given.contains("cluster.x-k8s.io/") {
+        if let Some(Value::Object(config)) = document.pointer_mut("/spec/kubeadmConfigSpec") {
+            // First, so that an argument keeps an empty value.
+            config.values_mut().for_each(v1beta3::list_arguments);
+        }
         leave_out_empty(&mut document);
     }
     Ok(Some(Document {

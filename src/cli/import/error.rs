@@ -54,7 +54,7 @@ pub enum ImportError {
     /// The input has no kubeadm configuration.
     #[error(
         "it has no configuration of kubeadm; give ClusterConfiguration, InitConfiguration and \
-         JoinConfigurations, or ConfigMap kubeadm-config of a running cluster"
+         JoinConfigurations, a KubeadmControlPlane, or ConfigMap kubeadm-config of a running cluster"
     )]
     Nothing,
 }

@@ -35,7 +35,29 @@ const CERTIFICATE_KEY: &str = "not needed, each machine gets its keys in its use
 const TIMEOUT: &str = "Seedbed waits until the machines have booted; only the timeout of static pods is taken over, as \
                        patches unless it is 4 minutes";
 
-const LEFT_OUT: [LeftOut; 13] = [
+const OF_CLUSTER_API: &str = "not taken over, it tells Cluster API how to make and replace machines; see spec.machines and spec.rollout";
+const OF_CLOUD_INIT: &str = "not taken over, Seedbed has only files and commands; do it in spec.machineConfig, or in the image";
+
+const LEFT_OUT: &[LeftOut] = &[
+    secret("machineTemplate", OF_CLUSTER_API),
+    secret("machineNaming", OF_CLUSTER_API),
+    secret("machineNamingStrategy", OF_CLUSTER_API),
+    secret("remediation", OF_CLUSTER_API),
+    secret("remediationStrategy", OF_CLUSTER_API),
+    secret("rollout", OF_CLUSTER_API),
+    secret("rolloutAfter", OF_CLUSTER_API),
+    secret("rolloutBefore", OF_CLUSTER_API),
+    secret("rolloutStrategy", OF_CLUSTER_API),
+    secret("kubeadmConfigSpec.bootCommands", OF_CLOUD_INIT),
+    secret("kubeadmConfigSpec.diskSetup", OF_CLOUD_INIT),
+    secret("kubeadmConfigSpec.ignition", OF_CLOUD_INIT),
+    secret("kubeadmConfigSpec.mounts", OF_CLOUD_INIT),
+    secret("kubeadmConfigSpec.ntp", OF_CLOUD_INIT),
+    secret("kubeadmConfigSpec.users", OF_CLOUD_INIT),
+    shown(
+        "kubeadmConfigSpec.verbosity",
+        "not needed, kubeadm does not run",
+    ),
     secret(
         "bootstrapTokens",
         "not needed, Seedbed makes its own tokens",

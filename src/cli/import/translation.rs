@@ -1,6 +1,6 @@
 //! Translates a kubeadm configuration into a ControlPlane.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use k8s_openapi::api::core::v1::Taint;
@@ -16,7 +16,7 @@ use super::kubeadm::{
     NodeRegistration,
 };
 use super::name::{explain_missing_name, object_name};
-use super::{by_hand, equivalents, host_files, repeated};
+use super::{by_hand, cluster_api, equivalents, host_files, repeated};
 use crate::bounds::Bound;
 use crate::cli::input;
 use crate::cli::objects::beyond_limits;
@@ -57,11 +57,16 @@ pub fn translate(input: &[u8], name: Option<&str>) -> Result<Translation, Import
         message: "it is neither UTF-8 nor UTF-16; save it as UTF-8".to_owned(),
     })?;
     let mut notes = Vec::new();
-    let documents = documents(&text, &mut notes)?;
-    if documents.is_empty() {
+    let mut documents = documents(&text, &mut notes)?;
+    let machine_config = cluster_api::unpack(&mut documents, &mut notes)?;
+    if documents
+        .iter()
+        .all(|document| document.kind == cluster_api::CLUSTER)
+    {
         return Err(ImportError::Nothing);
     }
     let mut control_plane = control_plane(&documents, name, &mut notes)?;
+    control_plane.spec.machine_config = machine_config.and_then(said);
     let chosen_name = control_plane.metadata.name.as_deref().unwrap_or_default();
     repeated::remove_arguments(&mut control_plane.spec, chosen_name, &mut notes);
     host_files::account_for(&mut control_plane.spec, &mut notes);
@@ -79,6 +84,10 @@ pub fn translate(input: &[u8], name: Option<&str>) -> Result<Translation, Import
     by_hand::note_settings(&control_plane.spec, &mut notes);
     problems.extend(by_hand::patches(&documents));
     problems.extend(templates(&control_plane.spec));
+    // Machines without a name, and the replicas of a KubeadmControlPlane, all get the same words.
+    let mut seen = BTreeSet::new();
+    notes.retain(|note| seen.insert(note.clone()));
+    problems.retain(|problem| seen.insert(problem.to_string()));
     Ok(Translation {
         control_plane,
         notes,
@@ -311,7 +320,7 @@ fn machines(
         machines.push(of(init.node_registration, init.local_api_endpoint));
     }
     for document in all(documents, "JoinConfiguration") {
-        if document.fields["controlPlane"].is_null() {
+        if document.fields.is_object() && document.fields["controlPlane"].is_null() {
             let name = document.fields["nodeRegistration"]["name"].as_str();
             let (place, name) = (&document.place, name.unwrap_or("its machine"));
             notes.push(format!(

@@ -25,8 +25,8 @@ const LATER: [(&str, &str); 10] = [
     ("/etcd/external", "httpEndpoints"),
 ];
 
-/// Converts a document to v1beta4. Returns the fields that kubeadm ignores in v1beta3.
-pub(super) fn convert(document: &mut Value) -> Vec<String> {
+/// Turns each mapping of arguments into a list.
+pub(super) fn list_arguments(document: &mut Value) {
     for pointer in ARGUMENTS {
         if let Some(arguments) = document.pointer_mut(pointer)
             && let Some(by_name) = arguments.as_object()
@@ -35,6 +35,11 @@ pub(super) fn convert(document: &mut Value) -> Vec<String> {
             *arguments = by_name.iter().map(argument).collect();
         }
     }
+}
+
+/// Converts a document to v1beta4. Returns the fields that kubeadm ignores in v1beta3.
+pub(super) fn convert(document: &mut Value) -> Vec<String> {
+    list_arguments(document);
     let mut ignored = Vec::new();
     for (pointer, name) in LATER {
         let parent = document.pointer_mut(pointer).and_then(Value::as_object_mut);

@@ -83,3 +83,96 @@ fn a_limit_of_the_crd_is_named() {
     assert!(!open(512).contains("Fill in"));
     assert!(open(513).contains("certSANs: has 513 entries"));
 }
+
+fn control_plane(version: &str, config: Value) -> Value {
+    json!({
+        "apiVersion": format!("controlplane.cluster.x-k8s.io/{version}"),
+        "kind": "KubeadmControlPlane",
+        "metadata": {"name": "shop-control-plane"},
+        "spec": {"replicas": 3, "version": "v1.36.1", "machineTemplate": {}, "kubeadmConfigSpec": config},
+    })
+}
+
+#[test]
+fn a_kubeadm_control_plane_comes_with_its_files_and_commands() {
+    let node = |args: Value| json!({"nodeRegistration": {"name": "{{ ds.meta_data.hostname }}", "kubeletExtraArgs": args}});
+    let config = json!({
+        "clusterConfiguration": {"apiServer": {"extraArgs": {"audit-log-path": ""}}},
+        "initConfiguration": node(json!({"v": "2"})),
+        "joinConfiguration": node(json!({"provider-id": "lab://{{ instance_id }}"})),
+        "files": [
+            {"path": "/etc/motd", "content": "aGVsbG8=", "encoding": "base64", "owner": "admin"},
+            {"path": "/etc/empty", "content": "", "permissions": "0600"},
+            {"path": "/etc/cloud.conf", "contentFrom": {"secret": {"name": "cloud", "key": "conf"}}},
+            {"path": "/etc/hosts", "content": "192.0.2.9 registry", "append": true},
+        ],
+        "preKubeadmCommands": ["swapoff -a"],
+        "postKubeadmCommands": ["date"],
+        "users": [{"name": "admin", "passwd": "hunter2"}],
+    });
+    let network = json!({"apiServerPort": 8443, "pods": {"cidrBlocks": ["10.32.0.0/16"]}});
+    let cluster = json!({
+        "apiVersion": "cluster.x-k8s.io/v1beta1", "kind": "Cluster", "metadata": {"name": "shop"},
+        "spec": {"clusterNetwork": network, "controlPlaneEndpoint": {"host": "api.example.net", "port": 443}},
+    });
+    let (spec, notes, problems) = translated(&[cluster, control_plane("v1beta1", config)]);
+    assert_eq!(
+        (&spec["version"], &spec["replicas"]),
+        (&json!("v1.36.1"), &json!(3))
+    );
+    assert_eq!(
+        spec["endpoint"],
+        json!({"host": "api.example.net", "port": 443})
+    );
+    assert_eq!(spec["network"]["podCIDRs"][0], "10.32.0.0/16");
+    assert_eq!(
+        spec["apiServer"]["extraArgs"],
+        json!([{"name": "audit-log-path", "value": ""}])
+    );
+    let first = json!({"name": "", "address": "", "bindPort": 8443, "kubeletExtraArgs": [{"name": "v", "value": "2"}]});
+    assert_eq!(spec["machines"][0], first);
+    assert_eq!(
+        spec["machineConfig"],
+        json!({
+            "files": [
+                {"path": "/etc/motd", "content": "hello", "owner": "admin:root", "permissions": "0644"},
+                {"path": "/etc/empty", "content": "", "permissions": "0600"},
+                {"path": "/etc/cloud.conf", "contentFrom": {"secretKeyRef": {"name": "cloud", "key": "conf"}}, "permissions": "0644"},
+            ],
+            "preCommands": ["swapoff -a"],
+            "postCommands": ["date"],
+        })
+    );
+    for said in [
+        "\"/etc/hosts\" is not taken over",
+        "kubeadmConfigSpec.users: not taken",
+        "machineTemplate: not taken",
+    ] {
+        assert!(notes.contains(said), "{said} in {notes}");
+    }
+    assert!(
+        !notes.contains("hunter2") && !notes.contains("unknown"),
+        "{notes}"
+    );
+    let is_told = |problem: &String| {
+        problem.starts_with("spec.machines[2].") && problem.ends_with("machines[].providerID")
+    };
+    assert!(problems.iter().any(is_told), "{problems:?}");
+}
+
+#[test]
+fn durations_of_cluster_api_are_numbers_and_parts_may_have_any_type() {
+    let config = json!({"clusterConfiguration": {"certificateValidityPeriodDays": 30}});
+    let (spec, notes, _) = translated(&[control_plane("v1beta2", config)]);
+    assert_eq!(spec["certificates"]["leafValidity"], "720h");
+    assert!(notes.contains("its Cluster has the endpoint"), "{notes}");
+    for config in [
+        json!(7),
+        json!({"clusterConfiguration": "x"}),
+        json!({"joinConfiguration": 7}),
+        json!({"files": 7}),
+    ] {
+        let text = control_plane("v1beta2", config).to_string();
+        assert!(translate(text.as_bytes(), None).is_err(), "{text}");
+    }
+}

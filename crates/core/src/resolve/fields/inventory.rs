@@ -95,7 +95,8 @@ fn unique(checker: &mut Checker, machines: &[crd::Machine]) {
     for machine in machines {
         let count = names.entry(&machine.name).or_default();
         *count += 1;
-        if *count == 2 {
+        // A missing name is reported for each machine.
+        if *count == 2 && !machine.name.is_empty() {
             let message = format!(
                 "{} is the name of two machines; rename one",
                 show(&machine.name)
