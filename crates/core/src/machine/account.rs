@@ -176,7 +176,8 @@ impl Wanted {
         if report.machine != machine.as_str() {
             return Err(format!("its agent answers as {}", show(&report.machine)));
         }
-        let report = &*report.before_commands(&self.files);
+        let adopted = report.as_adopted(&self.files);
+        let report = &*adopted.before_commands(&self.files);
         let deviations = report.deviations(&self.files);
         let overwriting = self
             .overwrites_edits

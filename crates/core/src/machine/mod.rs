@@ -9,6 +9,8 @@
 //! configuration say about the processes that run from them. `host` and `notes` are about files that may be anywhere, and reboots.
 
 mod account;
+#[doc(hidden)]
+pub mod adopted;
 mod change;
 mod content;
 mod deviation;

@@ -64,7 +64,8 @@ pub use kubelet::kubelet_configuration;
 pub(crate) use kubelet::{LOCAL_CRI_SOCKET, dns_address, signs_itself, unpatched_faults};
 pub(crate) use mounted::{can_write, has_patched_container, member_sees, missing_file, sees};
 pub(crate) use node_masks::node_mask_faults;
-pub(crate) use patches::canonical_quantity;
+#[doc(hidden)]
+pub use patches::canonical_quantity;
 pub use patches::{MERGE_KEYS, MergeKeys, patched_daemon_set, patched_deployment, strategic_merge};
 pub(crate) use place::LOCAL_MODE;
 pub use place::scheduler_folder;

@@ -30,7 +30,7 @@ use crate::versions::misfits;
 
 pub use addon::{patched_daemon_set, patched_deployment};
 pub(super) use outcome::{Outcome, flags_of, named};
-pub(crate) use quantity::canonical as canonical_quantity;
+pub use quantity::canonical as canonical_quantity;
 pub(super) use static_pod::patched_pod;
 pub use strategic::{MERGE_KEYS, MergeKeys, strategic_merge};
 

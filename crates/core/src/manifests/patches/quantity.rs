@@ -11,7 +11,7 @@ const MAX_DIGITS: usize = 18;
 
 /// Writes a quantity without a fraction, with the largest suffix that allows this. `None` if the text is not a quantity
 /// that a pod may request.
-pub(crate) fn canonical(text: &str) -> Option<String> {
+pub fn canonical(text: &str) -> Option<String> {
     let end = text.find(|c: char| !c.is_ascii_digit() && c != '.');
     let (number, suffix) = text.split_at(end.unwrap_or(text.len()));
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
