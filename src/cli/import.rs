@@ -45,7 +45,7 @@ pub use translation::{Translation, translate};
 ///
 /// Prints the ControlPlane. On standard error, it names every setting that it does not take over, and what you
 /// have to fill in or correct before you can apply the ControlPlane. It makes a new cluster with these
-/// settings: Seedbed does not take over the machines of a running one.
+/// settings. To take over the machines of a running one, use `seedbed adopt`.
 #[derive(Args)]
 pub(super) struct Import {
     /// kubeadm configuration (kubeadm.k8s.io/v1beta3 or v1beta4), or ConfigMaps with it. "-" reads

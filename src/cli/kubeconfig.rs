@@ -72,6 +72,17 @@ pub(super) struct Access {
 }
 
 impl Access {
+    /// For a client that knows where to connect.
+    pub(super) fn of(ca_pem: &str, identity: &KeyPair) -> Self {
+        Self {
+            cluster: String::new(),
+            server: String::new(),
+            ca_pem: ca_pem.to_owned(),
+            user: String::new(),
+            identity: identity.clone(),
+        }
+    }
+
     pub(super) fn parse(text: &[u8]) -> Option<Self> {
         let mut kubeconfig =
             kube::config::Kubeconfig::from_yaml(std::str::from_utf8(text).ok()?).ok()?;

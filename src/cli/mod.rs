@@ -12,6 +12,8 @@ use clap::{Parser, Subcommand};
 use crate::kube_ext::call::{self, with_causes};
 use crate::runtime::settings::Settings;
 
+#[doc(hidden)]
+pub mod adopt;
 mod agent;
 mod backup;
 mod certs;
@@ -52,6 +54,7 @@ pub struct Cli {
 enum Command {
     Init(init::Init),
     Up(up::Up),
+    Adopt(adopt::Adopt),
     Deliver(deliver::Deliver),
     Reset(reset::Reset),
     Kubeconfig(kubeconfig::Kubeconfig),
@@ -146,6 +149,7 @@ fn carry_out(command: Command) -> Result<ExitCode, Box<dyn Error>> {
         Command::Restore(args) => block_on(restore::restore(args, out))?,
         Command::Init(args) => block_on(init::init(args, out))?,
         Command::Up(args) => block_on(up::up(args, out))?,
+        Command::Adopt(args) => block_on(adopt::adopt(args, out))?,
         Command::Deliver(args) => block_on(deliver::deliver(args))?,
         Command::Reset(args) => block_on(reset::reset(args))?,
         Command::Kubeconfig(args) => block_on(kubeconfig::kubeconfig(args, out))?,

@@ -3,10 +3,10 @@
 //! All of it travels as a [`Capsule`]. `stored` reads and writes those outside a seed, `transfer` has the order in which two
 //! seeds change, `check` says whether they may, and `seed` makes the calls.
 
-mod check;
-mod seed;
+pub(super) mod check;
+pub(super) mod seed;
 mod stored;
-mod transfer;
+pub(super) mod transfer;
 
 use std::error::Error;
 use std::io::Write;
@@ -98,7 +98,7 @@ pub(super) async fn move_cluster(args: Move, out: &mut impl Write) -> Result<()>
         format!("{} has the keys and specs of {name}.\n", path.display())
     } else if let Some(kubeconfig) = &args.to_kubeconfig {
         let namespace = args.to_namespace.as_ref().unwrap_or(&here.namespace);
-        let target = Seed::of(kubeconfig, namespace)?;
+        let target = Seed::of(kubeconfig, "--to-kubeconfig", namespace)?;
         let source = Source {
             seed: &here,
             is_off: args.source_is_off,

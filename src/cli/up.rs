@@ -4,10 +4,10 @@
 //! to the operator as the copy from which it takes back a running cluster. `operator` installs it, `completion` sets up further
 //! machines, `cluster` reaches the API, and `state` is what stays on this computer. Each step looks first, so the command can be repeated.
 
-mod cluster;
+pub(super) mod cluster;
 mod completion;
 mod founding;
-mod operator;
+pub(super) mod operator;
 pub(super) mod state;
 
 use std::error::Error;

@@ -191,27 +191,17 @@ impl Machine<'_> {
         let Some((image, program)) = lacking.zip(program) else {
             return;
         };
-        let architecture = facts.one("architecture").unwrap_or_default();
-        let text = if program.architecture != architecture {
-            format!(
-                "is {}, and the binary is for {}; give --binary for that. A cluster of both needs an image in a registry",
-                show(architecture),
-                program.architecture
-            )
-        } else if program.image != image {
+        let other = (program.image != image).then(|| {
             format!(
                 "needs image {}, and the binary makes {}; give --binary with the one that seedbed up has used, or run seedbed up with this one",
                 show(image),
                 program.image
             )
-        } else if !(facts.has("program", "ctr") || needs.installs && needs.configures_containerd) {
-            "has no ctr to import Seedbed's image; use containerd, or set agent.image to an image in a registry".to_owned()
-        } else if facts.release("glibc") < Some((2, 34)) {
-            "has no glibc 2.34, which Seedbed's binary needs; use Debian 12, Ubuntu 22.04, RHEL 9 or later".to_owned()
-        } else {
-            return;
-        };
-        self.note(None, false, text);
+        });
+        let gets_ctr = needs.installs && needs.configures_containerd;
+        if let Some(text) = program.unfit_for(facts, gets_ctr).or(other) {
+            self.note(None, false, text);
+        }
     }
 
     /// What only holds before anything is installed. The virtual IP is taken if `any_runs`, or if this is a replacement.

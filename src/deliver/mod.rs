@@ -176,10 +176,20 @@ pub(crate) async fn bring_image(
     hosts: &[Host],
     program: &Program,
 ) -> Result<(), DeliverError> {
+    bring_image_if(ssh, hosts, program, "agent").await
+}
+
+/// The same for those that have this fact.
+pub(crate) async fn bring_image_if(
+    ssh: &Ssh,
+    hosts: &[Host],
+    program: &Program,
+    fact: &str,
+) -> Result<(), DeliverError> {
     let needs = Needs::default();
     let answers = ask(ssh, hosts.iter().map(|host| (host, &needs))).await?;
     let lacking = hosts.iter().zip(&answers);
-    let lacking = lacking.filter(|(_, (_, it))| it.is("agent") && !it.has("image", &program.image));
+    let lacking = lacking.filter(|(_, (_, it))| it.is(fact) && !it.has("image", &program.image));
     let all = lacking.map(|(host, (at, _))| run::run(at, &host.name, "", Some(program), false));
     gathered(join_all(all).await)
 }

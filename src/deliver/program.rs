@@ -4,7 +4,8 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-use crate::domain::sha256_hex;
+use super::facts::Facts;
+use crate::domain::{sha256_hex, show};
 
 /// No registry can have this name, so no machine pulls somebody else's image for it.
 pub(crate) const REPOSITORY: &str = "seedbed.invalid/seedbed";
@@ -47,6 +48,24 @@ impl Program {
             bytes,
             sha256,
             architecture,
+        })
+    }
+
+    /// Why a machine cannot make the image, and the fix. One that `gets_ctr` is about to install containerd.
+    pub(crate) fn unfit_for(&self, facts: &Facts, gets_ctr: bool) -> Option<String> {
+        let architecture = facts.one("architecture").unwrap_or_default();
+        Some(if self.architecture != architecture {
+            format!(
+                "is {}, and the binary is for {}; give --binary for that. A cluster of both needs an image in a registry",
+                show(architecture),
+                self.architecture
+            )
+        } else if !(facts.has("program", "ctr") || gets_ctr) {
+            "has no ctr to import Seedbed's image; use containerd, or set agent.image to an image in a registry".to_owned()
+        } else if facts.release("glibc") < Some((2, 34)) {
+            "has no glibc 2.34, which Seedbed's binary needs; use Debian 12, Ubuntu 22.04, RHEL 9 or later".to_owned()
+        } else {
+            return None;
         })
     }
 }

@@ -158,6 +158,29 @@ async fn bring_in_place(client: &Client, desired: &Desired) -> Result<bool, Obje
     }
 }
 
+/// Why [`apply`] would write an object that it has never written; `None`: it would not.
+pub(crate) async fn would_write(
+    client: &Client,
+    desired: &Desired,
+) -> Result<Option<String>, String> {
+    let failed = |error: &dyn ToString| format!("{desired}: {}", error.to_string());
+    let resource = resource(desired).map_err(|error| failed(&error))?;
+    let live = live(
+        client,
+        &resource,
+        desired.namespace(),
+        desired.name(),
+        CALL_DEADLINE,
+    )
+    .await;
+    let Some(live) = live.map_err(|error| failed(&error))? else {
+        return Ok(Some("is missing".to_owned()));
+    };
+    let differs = difference(&with_live_values(desired, Some(&live)), &live);
+    let differs = differs.filter(|_| live["metadata"]["annotations"][KEPT] != "false");
+    Ok(differs.map(|path| format!("differs in {path}")))
+}
+
 /// Names the first workload of these, such as kube-proxy, that an API server would not store now, with the reason: most
 /// often, an admission webhook fails. `None`: it would store all of them.
 ///

@@ -37,6 +37,7 @@ mod upload_certs;
 mod writes;
 
 pub(crate) use addon_client::AddonClient;
+pub(crate) use apply::would_write;
 pub use apply::{Applied, ApplyProblem, apply, refused_workload};
 pub use client::{
     ClientError, Readiness, ask, connect, connect_to, listens, readyz, served_version,

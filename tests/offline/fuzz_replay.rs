@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 
 #[path = "../../fuzz/targets/addons.rs"]
 mod addons;
+#[path = "../../fuzz/targets/adopted.rs"]
+mod adopted;
 #[path = "../../fuzz/targets/agent_report.rs"]
 mod agent_report;
 #[path = "../../fuzz/targets/agent_requests.rs"]
@@ -45,8 +47,9 @@ mod values;
 
 type Target = (&'static str, fn(&[u8]));
 
-const TARGETS: [Target; 17] = [
+const TARGETS: [Target; 18] = [
     ("addons", addons::run),
+    ("adopted", adopted::run),
     ("agent_report", agent_report::run),
     ("agent_requests", agent_requests::run),
     ("backup_manifests", backup_manifests::run),
@@ -120,7 +123,7 @@ macro_rules! replays {
 }
 
 replays! {
-    addons agent_report agent_requests backup_manifests
+    addons adopted agent_report agent_requests backup_manifests
     capsule keys kubeadm_configs kubeconfigs ledger machine members nodes objects patches
     requests signed values
 }

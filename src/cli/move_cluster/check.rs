@@ -90,7 +90,7 @@ pub(super) fn source<K: ResourceExt>(
 }
 
 /// Refuses to leave a step half done that the operator can still finish. Without a quorum it cannot.
-pub(super) fn is_at_rest(
+pub(in crate::cli) fn is_at_rest(
     objects: &[impl Serialize],
     etcd: Option<&EtcdCluster>,
 ) -> Result<(), String> {

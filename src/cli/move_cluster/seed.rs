@@ -37,7 +37,7 @@ const PATIENCE: Duration = Duration::from_secs(90);
 const FIELD_MANAGER: &str = "kubectl-client-side-apply";
 
 /// A kind that a move reads and writes.
-pub(super) trait Kind:
+pub(in crate::cli) trait Kind:
     Foreign + Resource<Scope = NamespaceResourceScope, DynamicType = ()> + Serialize + fmt::Debug
 {
 }
@@ -52,12 +52,12 @@ impl<K> Kind for K where
 
 /// Whether a write takes effect.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Run {
+pub(in crate::cli) enum Run {
     Dry,
     Real,
 }
 
-pub(super) struct Seed {
+pub(in crate::cli) struct Seed {
     client: Client,
     server: String,
     pub namespace: String,
@@ -76,14 +76,27 @@ impl Seed {
         Self::new(config, namespace)
     }
 
-    pub(super) fn of(path: &Path, namespace: &str) -> Result<Self> {
+    pub(in crate::cli) fn of(path: &Path, flag: &str, namespace: &str) -> Result<Self> {
         // The parser's error may quote a key.
         let read = Kubeconfig::read_from(path).ok();
         let config = read.as_ref().and_then(kubeconfig::config).ok_or_else(|| {
             let path = path.display();
-            format!("--to-kubeconfig is {path}, which is no kubeconfig with a current context; give the new seed's")
+            format!("{flag} is {path}, which is no kubeconfig with a current context; give the new seed's")
         })?;
         Self::new(config, namespace.to_owned())
+    }
+
+    /// A cluster that is its own seed.
+    pub(in crate::cli) fn over(client: Client, namespace: &str) -> Self {
+        Self {
+            client,
+            server: "the cluster itself".to_owned(),
+            namespace: namespace.to_owned(),
+        }
+    }
+
+    pub(in crate::cli) fn client(&self) -> Client {
+        self.client.clone()
     }
 
     fn new(config: Config, namespace: String) -> Result<Self> {
@@ -104,7 +117,7 @@ impl Seed {
         Ok(answer.map_err(|error| format!("{kind} {name} in {self}: {}", reason(&error)))?)
     }
 
-    pub(super) async fn get<K: Kind>(&self, name: &str) -> Result<Option<K>> {
+    pub(in crate::cli) async fn get<K: Kind>(&self, name: &str) -> Result<Option<K>> {
         self.told::<K, _>(name, get_opt(&self.api(), name).await)
     }
 
@@ -122,7 +135,7 @@ impl Seed {
     }
 
     /// The NodePools of the ControlPlane with this name.
-    pub(super) async fn pools(&self, name: &str) -> Result<Vec<NodePool>> {
+    pub(in crate::cli) async fn pools(&self, name: &str) -> Result<Vec<NodePool>> {
         let is_its = |pool: &NodePool| pool.spec.control_plane_ref.name == name;
         self.list("", is_its).await
     }
@@ -184,7 +197,7 @@ impl Seed {
         self.told::<K, _>(name, send(&api, |to| to.patch(name, &params, &patch)).await)
     }
 
-    pub(super) async fn annotate<K: Kind>(
+    pub(in crate::cli) async fn annotate<K: Kind>(
         &self,
         name: &str,
         (key, value): (&str, &str),
@@ -211,7 +224,7 @@ impl Seed {
     }
 
     /// Deletes the copies from which this object, or a later one of its name, would take the cluster back.
-    pub(super) async fn delete_copies<K: Keyed>(&self, object: &K) -> Result<()> {
+    pub(in crate::cli) async fn delete_copies<K: Keyed>(&self, object: &K) -> Result<()> {
         let copies = kept::selector::<K>(&object.name_any());
         let is_its = |copy: &Secret| kept::is_held_by(copy, object);
         for copy in self.list(&copies, is_its).await? {
@@ -221,7 +234,7 @@ impl Seed {
     }
 
     /// Waits until `is_so` accepts an object. It says what is lacking otherwise.
-    pub(super) async fn until<K: Kind>(
+    pub(in crate::cli) async fn until<K: Kind>(
         &self,
         name: &str,
         is_so: impl Fn(&K) -> std::result::Result<(), String>,
@@ -246,7 +259,12 @@ impl Seed {
 
     /// Waits until the operator says that it holds an object for this reason. Its reconciles of one object do not overlap, so it
     /// has stopped writing by then. `or_else` is one more way out.
-    pub(super) async fn held<K: Kind>(&self, name: &str, why: Reason, or_else: &str) -> Result<K> {
+    pub(in crate::cli) async fn held<K: Kind>(
+        &self,
+        name: &str,
+        why: Reason,
+        or_else: &str,
+    ) -> Result<K> {
         let is_held = |object: &K| {
             let is_it = |one: &Condition| {
                 let is_current = one.observed_generation == object.meta().generation;

@@ -27,7 +27,7 @@ const MOVING: (&str, &str) = (ANNOTATION_MOVING, "true");
 
 /// The seed that has the cluster.
 #[derive(Clone, Copy)]
-pub(super) struct Source<'a> {
+pub(in crate::cli) struct Source<'a> {
     pub seed: &'a Seed,
     /// The user has confirmed that its operator does not run.
     pub is_off: bool,
@@ -62,7 +62,7 @@ macro_rules! movable {
 movable!(ControlPlane, EtcdCluster);
 
 /// Gives `target` the cluster. Returns what to tell the user.
-pub(super) async fn transfer(
+pub(in crate::cli) async fn transfer(
     capsule: Capsule,
     source: Option<Source<'_>>,
     target: &Seed,

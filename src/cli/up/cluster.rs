@@ -47,7 +47,7 @@ impl From<kube::Error> for Wait {
     }
 }
 
-pub(super) struct Cluster<'a> {
+pub(in crate::cli) struct Cluster<'a> {
     pub control_plane: &'a ControlPlane,
     clients: Vec<Client>,
     _tunnels: Vec<AbortOnDropHandle<()>>,
@@ -55,7 +55,7 @@ pub(super) struct Cluster<'a> {
 
 impl<'a> Cluster<'a> {
     /// Waits until an API server is ready.
-    pub(super) async fn reach(
+    pub(in crate::cli) async fn reach(
         control_plane: &'a ControlPlane,
         access: &Access,
         ssh: &Ssh,

@@ -19,19 +19,19 @@ use crate::domain::{ControlPlane, HostPort};
 use crate::yaml;
 
 /// Name and namespace of the Helm release.
-pub(super) const RELEASE: &str = "seedbed";
-pub(super) const NAMESPACE: &str = "seedbed-system";
+pub(in crate::cli) const RELEASE: &str = "seedbed";
+pub(in crate::cli) const NAMESPACE: &str = "seedbed-system";
 const VERSION: &str = "app.kubernetes.io/version";
 /// On the founders' Nodes. The operator runs on control-plane Nodes, but only the operator labels them as such.
 const FOUNDER: &str = "node-restriction.kubernetes.io/founder";
 
-pub(super) struct Operator<'a> {
+pub(in crate::cli) struct Operator<'a> {
     control_plane: &'a ControlPlane,
     program: &'a Program,
 }
 
 impl<'a> Operator<'a> {
-    pub(super) fn new(control_plane: &'a ControlPlane, program: &'a Program) -> Self {
+    pub(in crate::cli) fn new(control_plane: &'a ControlPlane, program: &'a Program) -> Self {
         Self {
             control_plane,
             program,
@@ -39,7 +39,7 @@ impl<'a> Operator<'a> {
     }
 
     /// The chart's values, which Helm needs to take over.
-    pub(super) fn values(&self) -> String {
+    pub(in crate::cli) fn values(&self) -> String {
         self.filled(include_str!("values.yaml"))
     }
 
@@ -58,7 +58,7 @@ impl<'a> Operator<'a> {
     }
 
     /// Whether the cluster lacks this build, and is to get it from here.
-    pub(super) async fn is_due(&self, cluster: &Cluster<'_>) -> Result<bool, String> {
+    pub(in crate::cli) async fn is_due(&self, cluster: &Cluster<'_>) -> Result<bool, String> {
         let due = async |client: Client| {
             let releases = ListParams::default().labels(&format!("owner=helm,name={RELEASE}"));
             let secrets = Api::<Secret>::namespaced(client.clone(), NAMESPACE);
@@ -95,7 +95,7 @@ impl<'a> Operator<'a> {
     }
 
     /// Brings the image and the definitions. The machines of a cluster that `is_new` have the image, and Nodes without labels.
-    pub(super) async fn prepare(
+    pub(in crate::cli) async fn prepare(
         &self,
         cluster: &Cluster<'_>,
         manifest: &Manifest,
@@ -133,7 +133,10 @@ impl<'a> Operator<'a> {
     }
 
     /// Starts the operator, and waits until only this build runs.
-    pub(super) async fn install(&self, cluster: &Cluster<'_>) -> Result<(), Box<dyn Error>> {
+    pub(in crate::cli) async fn install(
+        &self,
+        cluster: &Cluster<'_>,
+    ) -> Result<(), Box<dyn Error>> {
         let text = self.filled(include_str!("operator.yaml"));
         let mut objects = yaml::documents(&text, yaml::bounded())?;
         objects.retain(Value::is_object);
@@ -159,6 +162,16 @@ impl<'a> Operator<'a> {
         };
         Ok(cluster.wait(RELEASE, runs).await?)
     }
+}
+
+/// The objects of an operator that watches this namespace, to delete them by their names.
+pub(in crate::cli) fn objects(namespace: &str) -> Result<Vec<Value>, Box<dyn Error>> {
+    let text = include_str!("operator.yaml")
+        .replace("namespace: the-namespace", "namespace: \"the-namespace\"")
+        .replace("the-namespace", namespace);
+    let mut objects = yaml::documents(&text, yaml::bounded())?;
+    objects.retain(Value::is_object);
+    Ok(objects)
 }
 
 /// Lets the operator start on the founders' Nodes.

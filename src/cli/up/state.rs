@@ -31,13 +31,13 @@ const PKI: &str = "pki";
 const KUBECONFIG: &str = "kubeconfig";
 pub(in crate::cli) const KEYS: &str = "keys.age";
 
-pub(super) struct State {
+pub(in crate::cli) struct State {
     path: PathBuf,
     _lock: File,
 }
 
 impl State {
-    pub(super) fn open(path: PathBuf) -> Result<Self, Box<dyn Error>> {
+    pub(in crate::cli) fn open(path: PathBuf) -> Result<Self, Box<dyn Error>> {
         private_folder(&path)?;
         let lock = context("open", &path, File::open(&path))?;
         let busy = |_| format!("another seedbed up uses {}; wait for it", path.display());
@@ -53,7 +53,7 @@ impl State {
         &self.path
     }
 
-    pub(super) fn write(&self, name: &str, content: &[u8]) -> Result<(), FileError> {
+    pub(in crate::cli) fn write(&self, name: &str, content: &[u8]) -> Result<(), FileError> {
         write_file(&self.path.join(name), 0o600, content)
     }
 
@@ -93,7 +93,7 @@ impl State {
     }
 
     /// Stores the operator's `copy` of the keys, encrypted, and deletes the plain ones.
-    pub(super) fn keep(
+    pub(in crate::cli) fn keep(
         &self,
         copy: &Secret,
         admin: &Access,
@@ -116,7 +116,7 @@ impl State {
     }
 
     /// What to tell the user at the end.
-    pub(super) fn summary(&self, name: &str, namespace: &str) -> String {
+    pub(in crate::cli) fn summary(&self, name: &str, namespace: &str) -> String {
         let path = std::path::absolute(&self.path).unwrap_or_else(|_| self.path.clone());
         let [kubeconfig, keys] =
             [KUBECONFIG, KEYS].map(|file| path.join(file).display().to_string());
