@@ -46,7 +46,7 @@ type Result<T> = std::result::Result<T, Box<dyn Error>>;
 /// You can interrupt it, and run it again.
 #[derive(Args)]
 pub(super) struct Adopt {
-    /// Machines of the cluster: [user@]host, or aliases of your SSH configuration. One of the control plane is enough while the API
+    /// Machines of the cluster: host, user@host or aliases of your SSH configuration. One of the control plane is enough while the API
     /// answers: other Nodes are reached at their addresses. Default: the Nodes of the current kubeconfig's cluster.
     #[arg(value_name = "HOST", conflicts_with = "files")]
     hosts: Vec<String>,

@@ -28,6 +28,7 @@ mod status_rules;
 #[path = "../support/user_data.rs"]
 mod user_data;
 
+mod adoption;
 mod agent;
 mod any_order;
 mod baseline;

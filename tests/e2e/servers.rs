@@ -362,13 +362,13 @@ fn survives_the_loss_of_the_leader(site: &Site) -> Result<()> {
     site.awaits("{.status.readyMachines}", "2/3")
 }
 
-struct Site<'a> {
-    state: &'a StateDir,
-    servers: Servers,
+pub struct Site<'a> {
+    pub state: &'a StateDir,
+    pub servers: Servers,
     virtual_ip: &'a str,
 }
 
-fn on_servers(count: u8, virtual_ip: &str, test: impl FnOnce(&Site) -> Result<()>) {
+pub fn on_servers(count: u8, virtual_ip: &str, test: impl FnOnce(&Site) -> Result<()>) {
     let _turn = stage::alone_without_a_stage();
     let state = &StateDir::for_test("servers").unwrap();
     let servers = Servers::start(state, count).unwrap();
@@ -396,13 +396,13 @@ fn on_servers(count: u8, virtual_ip: &str, test: impl FnOnce(&Site) -> Result<()
 
 impl Site<'_> {
     /// Runs a line of bash on the laptop. Returns all that it has printed.
-    fn run(&self, line: &str) -> Result<String> {
+    pub fn run(&self, line: &str) -> Result<String> {
         let (has_succeeded, said) = self.attempt(line)?;
         ensure!(has_succeeded, "{line}:\n{said}");
         Ok(said)
     }
 
-    fn fails(&self, line: &str) -> Result<String> {
+    pub fn fails(&self, line: &str) -> Result<String> {
         let (has_succeeded, said) = self.attempt(line)?;
         ensure!(!has_succeeded, "{line} has succeeded:\n{said}");
         Ok(said)
@@ -420,7 +420,7 @@ impl Site<'_> {
     }
 
     /// Waits until these fields of the ControlPlane are as `wanted`.
-    fn awaits(&self, fields: &str, wanted: &str) -> Result<()> {
+    pub fn awaits(&self, fields: &str, wanted: &str) -> Result<()> {
         block_until(&format!("{fields} to be {wanted}"), MACHINES_LIMIT, || {
             let found = self.run(&format!(
                 "{CONTROL_PLANE} --request-timeout=5s -o 'jsonpath={fields}'"

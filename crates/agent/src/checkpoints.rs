@@ -22,7 +22,13 @@ pub(super) fn remove_stale() {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::disk::machine::{is_in, write};
+    use crate::disk::machine::is_in;
+
+    fn write(path: &str, text: &str) {
+        let path = place(Path::new(path));
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(path, text).unwrap();
+    }
 
     #[test]
     fn a_checkpoint_stays_unless_the_kubelet_may_refuse_it() {
@@ -46,13 +52,9 @@ mod tests {
             ("memory", memory, "memoryManagerPolicy: Static", "", false),
         ] {
             let path = format!("/var/lib/kubelet/{manager}_manager_state");
-            write(folder.path(), &path, checkpoint);
-            write(folder.path(), KUBELET_CONFIG, config);
-            write(
-                folder.path(),
-                KUBELET_FLAGS,
-                &format!("KUBELET_KUBEADM_ARGS=\"{flag}\""),
-            );
+            write(&path, checkpoint);
+            write(KUBELET_CONFIG, config);
+            write(KUBELET_FLAGS, &format!("KUBELET_KUBEADM_ARGS=\"{flag}\""));
             remove_stale();
             assert_eq!(
                 place(Path::new(&path)).exists(),

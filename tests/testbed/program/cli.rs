@@ -41,6 +41,9 @@ enum Action {
         /// How many: ubuntu@10.0.0.11 and so on.
         #[arg(default_value_t = 4, value_parser = clap::value_parser!(u8).range(1..=9))]
         count: u8,
+        /// Have kubeadm make a cluster of them, on which to try `seedbed adopt`.
+        #[arg(long)]
+        kubeadm: bool,
     },
     /// Stop everything and remove the state folder.
     Down {
@@ -93,9 +96,16 @@ pub fn run() -> Result<()> {
             up::up(&name, machines)?;
             status(&name)
         }
-        Action::Servers { count } => {
-            up::servers(&name, count)?;
-            say("next: testbed shell laptop; after seedbed init, run fit-to-testbed cluster.yaml");
+        Action::Servers { count, kubeadm } => {
+            up::servers(&name, count, kubeadm)?;
+            say(match kubeadm {
+                true => {
+                    "next: testbed shell laptop, which has the cluster's kubeconfig as /root/admin.conf"
+                }
+                false => {
+                    "next: testbed shell laptop; after seedbed init, run fit-to-testbed cluster.yaml"
+                }
+            });
             Ok(())
         }
         Action::Down { all: false } => down(&name),

@@ -18,6 +18,7 @@ use std::path::Path;
 
 pub mod agent;
 pub mod build;
+pub mod by_kubeadm;
 pub mod cache;
 pub mod clients;
 pub mod example;

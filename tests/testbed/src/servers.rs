@@ -19,6 +19,19 @@ use super::{checkout, netns, progress, stage};
 
 const BOOT_LIMIT: Duration = Duration::from_secs(300);
 
+const INSTALL: &str = "set -e; cd /srv/mirror; mkdir -p /opt/cni/bin
+tar -xzf containerd -C /usr/local; tar -xzf cniPlugins -C /opt/cni/bin; cp runc /usr/sbin; cp kubelet /usr/bin";
+const UNITS: [(&str, &str); 2] = [
+    (
+        "containerd",
+        include_str!("../assets/node/usr/lib/systemd/system/containerd.service"),
+    ),
+    (
+        "kubelet",
+        include_str!("../assets/node/usr/lib/systemd/system/kubelet.service"),
+    ),
+];
+
 pub struct Servers {
     /// Has seedbed, kubectl, helm, age, the chart in `/root/charts`, and `fit-to-testbed`. Root reaches the servers as `ubuntu`.
     pub laptop: Machine,
@@ -26,6 +39,7 @@ pub struct Servers {
     pub jump: Machine,
     /// `server-1` at 10.0.0.11, and so on.
     pub servers: Vec<Machine>,
+    pub network: Network,
 }
 
 impl Servers {
@@ -54,12 +68,34 @@ impl Servers {
             servers: servers.collect::<Result<_>>()?,
             jump: machine("jump", 3)?,
             laptop: machine("laptop", 4)?,
+            network,
         };
         all.furnish_laptop()?;
         let machines = || all.servers.iter().chain([&all.jump, &all.laptop]);
         machines().try_for_each(Machine::boot)?;
         machines().try_for_each(|machine| machine.wait_booted(BOOT_LIMIT))?;
         Ok(all)
+    }
+
+    /// Gives a server containerd and the kubelet, as their packages would.
+    pub fn install_programs(server: &Machine) -> Result<()> {
+        for (unit, text) in UNITS {
+            fs::write(
+                server.file(&format!("/usr/lib/systemd/system/{unit}.service")),
+                text,
+            )?;
+        }
+        let pause = Software::built()?.tags.pause_reference();
+        fs::write(
+            server.file("/etc/containerd/config.toml"),
+            format!(
+                "version = 3\n[plugins.'io.containerd.cri.v1.images'.pinned_images]\nsandbox = '{pause}'\n"
+            ),
+        )?;
+        let start = "systemctl daemon-reload; systemctl enable -q --now containerd";
+        server
+            .shell_output(&format!("{INSTALL}; {start}"))
+            .map(drop)
     }
 
     fn furnish_laptop(&self) -> Result<()> {

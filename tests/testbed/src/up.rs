@@ -8,6 +8,8 @@ use anyhow::{Context, Error, Result, anyhow, bail};
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
 
+use super::build::Component;
+use super::by_kubeadm;
 use super::machine::Machine;
 use super::network::Network;
 use super::process;
@@ -41,10 +43,19 @@ pub fn up(name: &str, machines: u8) -> Result<()> {
     })
 }
 
-/// Starts plain servers with SSH instead, and no seed.
-pub fn servers(name: &str, count: u8) -> Result<()> {
+/// Starts plain servers with SSH instead, and no seed. With `by_kubeadm`, the first three or the first one become a control plane,
+/// and the others its workers.
+pub fn servers(name: &str, count: u8, by_kubeadm: bool) -> Result<()> {
     let state = fresh(name)?;
-    until_interrupted(&state, || Servers::start(&state, count).map(drop))
+    until_interrupted(&state, || {
+        let servers = Servers::start(&state, count)?;
+        if by_kubeadm {
+            let version = format!("v{}", Component::Kubernetes.version()?);
+            let serving = if count < 3 { 1 } else { 3 };
+            by_kubeadm::cluster(&state, &servers, serving, &version)?;
+        }
+        Ok(())
+    })
 }
 
 fn fresh(name: &str) -> Result<StateDir> {

@@ -6,6 +6,7 @@
 //!
 //! - `bring_up`: from machines to a control plane, compared with the real kubeadm
 //! - `servers`: `seedbed up` compared with kubeadm, and the virtual IP compared with HAProxy
+//! - `adopt`: `seedbed adopt` of a cluster that kubeadm has made
 //! - `publish`: latency and scale of publishing machine configs
 //! - `idle`, `idle_agents`: cost of a settled operator, without and with many agents
 //! - `tokens`: tokens of many node pools, with `probe` for control planes meanwhile
@@ -22,6 +23,7 @@
 //!
 //! To add a benchmark, add a variant of [`Benchmark`] and a file.
 
+mod adopt;
 mod backup;
 mod bring_up;
 mod etcd_double;
@@ -67,6 +69,8 @@ pub enum Benchmark {
     BringUp,
     /// `seedbed up` on servers with SSH, compared with the real kubeadm, and its virtual IP, compared with HAProxy.
     Servers,
+    /// `seedbed adopt` of three machines that the real kubeadm has set up.
+    Adopt,
     /// Time from applying a ControlPlane to its published machine configs.
     Latency,
     /// Many ControlPlanes at once, each count on a fresh seed: time, requests, CPU and memory.
@@ -179,6 +183,9 @@ fn measure(arguments: &Arguments, report: &mut Report) -> Result<()> {
     }
     if arguments.includes(Benchmark::Servers) {
         servers::measure(report)?;
+    }
+    if arguments.includes(Benchmark::Adopt) {
+        adopt::measure(report)?;
     }
     if arguments.includes(Benchmark::Backup) {
         on_a_stage(|stage| backup::measure(stage, report))?;

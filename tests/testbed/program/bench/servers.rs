@@ -18,19 +18,6 @@ use super::report::{Report, mebibytes, median, number, seconds};
 use super::trio::LIMIT;
 use crate::minimal;
 
-const INSTALL: &str = "set -e; cd /srv/mirror; mkdir -p /opt/cni/bin
-tar -xzf containerd -C /usr/local; tar -xzf cniPlugins -C /opt/cni/bin; cp runc /usr/sbin; cp kubelet /usr/bin
-echo 'version = 3' >/etc/containerd/config.toml";
-const UNITS: [(&str, &str); 2] = [
-    (
-        "containerd",
-        include_str!("../../assets/node/usr/lib/systemd/system/containerd.service"),
-    ),
-    (
-        "kubelet",
-        include_str!("../../assets/node/usr/lib/systemd/system/kubelet.service"),
-    ),
-];
 const HAPROXY: &str = "defaults\n mode tcp\n timeout connect 2s\n timeout client 1h\n timeout server 1h\n\
                        listen api\n bind :7443\n server a 10.0.0.11:6443\n server b 10.0.0.12:6443\n server c 10.0.0.13:6443\n";
 const REQUESTS: usize = 5000;
@@ -59,17 +46,10 @@ fn on_servers<T: Send>(work: impl FnOnce(&StateDir, &Servers) -> Result<T> + Sen
     let (state, mut done) = (StateDir::for_test("bench")?, None);
     up::until_interrupted(&state, || {
         let servers = Servers::start(&state, 3)?;
-        for server in &servers.servers {
-            for (unit, text) in UNITS {
-                fs::write(
-                    server.file(&format!("/usr/lib/systemd/system/{unit}.service")),
-                    text,
-                )?;
-            }
-            server.shell_output(&format!(
-                "{INSTALL}; systemctl daemon-reload; systemctl start containerd"
-            ))?;
-        }
+        servers
+            .servers
+            .iter()
+            .try_for_each(Servers::install_programs)?;
         done = Some(work(&state, &servers)?);
         Ok(())
     })?;
