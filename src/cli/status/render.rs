@@ -8,6 +8,7 @@ use crate::conditions::Conditions;
 use crate::controllers::backups::{in_words, set_condition};
 use crate::crd::{MachineConfigFormat, MachineStatus, MemberStatus};
 use crate::domain::NodeName;
+use crate::objects::ledger::is_restored;
 use crate::pki::secret_names;
 use crate::report::control_plane::{Report, View, expected_secrets, summary};
 use crate::report::etcd_cluster::Health;
@@ -291,6 +292,9 @@ fn boot_commands(view: &View, unbooted: &[NodeName], out: &mut String) {
     let Some(first) = unbooted.first() else {
         return;
     };
+    if is_restored(view.etcd.as_ref().ok().and_then(Option::as_ref)) {
+        *out += "\nA machine that has its disk from before the restore only has to run. For the others:\n";
+    }
     let object = &view.control_plane;
     let format = object
         .spec

@@ -67,7 +67,7 @@ pub enum Proposal {
 
 /// The token of the new cluster. No other restore or founding has it.
 pub fn token(restore: &EtcdRestore) -> String {
-    format!("restore-{}", restore.uid().unwrap_or_default())
+    format!("{}{}", ledger::RESTORED, restore.uid().unwrap_or_default())
 }
 
 /// The IDs that `etcdutl` derives for a cluster of one member. Because they are known beforehand, the ledger has them before the

@@ -327,7 +327,20 @@ fn quorum_lost() {
         "NoApiServer",
         "no API server is ready",
     );
+    state.etcd()["members"][1]["name"] = json!("cp-2_1");
+    assert!(
+        verdict(&state.view())
+            .act
+            .starts_with("bring back cp-2 and cp-3 ")
+    );
+    state.etcd()["members"][1]["name"] = json!("cp-2");
     check("quorum-lost", &state, 2);
+
+    let why = "EtcdRestore rescue is replacing the members";
+    state.etcd()["conditions"] = json!([condition("EtcdHealthy", "False", "Restoring", why)]);
+    let said = verdict(&state.view());
+    assert_eq!((&*said.is, &*said.next), ("being restored", why));
+    assert!(said.act.starts_with("none"), "{}", said.act);
 }
 
 /// API servers stay ready, but refuse every write.

@@ -133,6 +133,15 @@ pub fn has_booted(cluster: Option<&EtcdCluster>, machine: &NodeName) -> bool {
     slot.is_some_and(|slot| slot.started)
 }
 
+/// Begins the founding token of a cluster that an EtcdRestore has made.
+pub const RESTORED: &str = "restore-";
+
+/// Whether an EtcdRestore has made the present cluster.
+pub fn is_restored(cluster: Option<&EtcdCluster>) -> bool {
+    let founding = founded(cluster).and_then(|ledger| ledger.founding.as_ref());
+    founding.is_some_and(|founding| founding.token.starts_with(RESTORED))
+}
+
 /// Whether the member on a machine is healthy.
 pub fn is_healthy(cluster: Option<&EtcdCluster>, machine: &NodeName) -> bool {
     let member = member_on(cluster, machine);

@@ -231,7 +231,13 @@ pub fn summary(view: &View) -> Summary {
     let etcd = view.etcd.is_ok().then_some(etcd);
     let phase = phase(&object.metadata, observed, conditions, etcd);
     let general = general(object, phase, conditions, view.members());
+    let restore = etcd.and_then(|etcd| find(etcd, ETCD_HEALTHY));
+    let restore = restore.filter(|health| Reason::of(health) == Some(Reason::Restoring));
     match phase {
+        Phase::Changing if let Some(restore) = restore => {
+            let act = format!("none; to follow it, {}", view.see("restore"));
+            phase.says("being restored", &restore.message, &act)
+        }
         Phase::Unseen | Phase::Paused => general,
         Phase::QuorumLost | Phase::DatabaseFull | Phase::DataCorrupt => general,
         Phase::Ready => ready(view, general),

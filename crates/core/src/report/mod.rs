@@ -113,6 +113,7 @@ fn phase(
         _ if conditions.is_empty() || observed_generation < metadata.generation => Phase::Unseen,
         _ if is_true(conditions, STALLED) && !stops_writes => Phase::Stalled,
         _ if is_true(conditions, PAUSED) => Phase::Paused,
+        Some(Reason::Restoring) => Phase::Changing,
         Some(Reason::QuorumLost) => Phase::QuorumLost,
         Some(Reason::DatabaseFull) => Phase::DatabaseFull,
         Some(Reason::DataCorrupt) => Phase::DataCorrupt,
@@ -267,7 +268,8 @@ fn general<K: Resource<DynamicType = ()>>(
         }
         Phase::QuorumLost => {
             let silent = members.iter().filter(|member| member.id.is_none());
-            let first = match joined(silent.map(|member| member.name.as_str())) {
+            let machines = silent.map(|member| member.machine.as_deref().unwrap_or(&member.name));
+            let first = match joined(machines) {
                 Some(silent) => format!("bring back {silent} with the same disks"),
                 None => "see why the members below are not healthy".to_owned(),
             };
