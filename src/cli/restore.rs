@@ -184,7 +184,8 @@ async fn follow(
                     .await
                     .map_err(|error| reason(&error))?;
             }
-            (None | Some(RestorePhase::Blocked | RestorePhase::AwaitingApproval), _) => {}
+            (None | Some(RestorePhase::AwaitingApproval), _) => {}
+            (Some(RestorePhase::Blocked), _) if lasted < BLOCKED / 4 => {}
             _ if message == told => {}
             _ => {
                 writeln!(out, "{message}")?;
