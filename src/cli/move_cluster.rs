@@ -92,6 +92,11 @@ pub(super) struct Move {
 pub(super) async fn move_cluster(args: Move, out: &mut impl Write) -> Result<()> {
     let name = &args.name;
     let here = Seed::current(args.namespace.clone()).await?;
+    if (args.to_directory.is_some() || args.to_kubeconfig.is_some())
+        && let Some(warning) = check::after_restore(here.get(name).await?.as_ref())
+    {
+        crate::deliver::say(name, warning);
+    }
     let said = if let Some(folder) = &args.to_directory {
         let capsule = here.capsule(name).await?;
         let path = stored::write(&capsule, folder, &state::recipients(args.recipients)?)?;

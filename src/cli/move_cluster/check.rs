@@ -7,11 +7,12 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::capsule::{Capsule, Owner};
-use crate::conditions::{QUORUM_HEALTHY, is_true};
+use crate::conditions::{MEMBERSHIP_SETTLED, QUORUM_HEALTHY, is_true};
 use crate::crd::EtcdCluster;
 use crate::membership::LedgerRecord;
 use crate::objects::hold::Hold;
 use crate::objects::kept::{self, Keyed};
+use crate::objects::ledger::is_restored;
 use crate::objects::names::{ANNOTATION_MOVED_TO, ANNOTATION_RESTORING, LEDGER_KEY};
 
 /// What a seed has under the name of the cluster that is to come.
@@ -107,6 +108,15 @@ pub(in crate::cli) fn is_at_rest(
         ),
         false => Ok(()),
     }
+}
+
+/// A warning while machines are missing since a restore. Only its EtcdRestore stops their old members, and that stays behind.
+pub(super) fn after_restore(etcd: Option<&EtcdCluster>) -> Option<&'static str> {
+    let is_settled = is_true(&conditions(etcd?), MEMBERSHIP_SETTLED);
+    (is_restored(etcd) && !is_settled).then_some(
+        "warning: not all machines have joined since the restore, and another seed will not stop their old members; \
+         reinstall them, or let them join first",
+    )
 }
 
 /// The conditions of an object of any of our kinds.
