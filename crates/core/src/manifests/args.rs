@@ -6,6 +6,15 @@ use crate::versions::ArgumentOrder;
 /// The default arguments of a component.
 pub(super) type BaseArgs = Vec<(&'static str, String)>;
 
+/// Go's `strconv.ParseBool`, which flags use.
+pub fn parse_go_bool(text: &str) -> Option<bool> {
+    match text {
+        "1" | "t" | "T" | "TRUE" | "true" | "True" => Some(true),
+        "0" | "f" | "F" | "FALSE" | "false" | "False" => Some(false),
+        _ => None,
+    }
+}
+
 /// Renders the default and the user's arguments as `--name=value`. A user's argument replaces every default of its name.
 pub(super) fn command_args<'a>(
     order: ArgumentOrder,

@@ -4,57 +4,10 @@
 use k8s_openapi::api::core::v1::EnvVar;
 
 use super::flag_texts::tls_fault;
-use crate::crd::{Arg, Check, PatchTarget};
+use super::{ArgOwner, parse_go_bool};
+use crate::crd::{Arg, Check};
 use crate::domain::show;
 use crate::machine::STATIC_PODS;
-
-/// The component that an argument belongs to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ArgOwner {
-    /// `apiServer.extraArgs`.
-    ApiServer,
-    /// `controllerManager.extraArgs`.
-    ControllerManager,
-    /// `scheduler.extraArgs`.
-    Scheduler,
-    /// `etcd.extraArgs`, `etcd.extraEnvs`.
-    Etcd,
-    /// `kubelet.extraArgs`, `machines[].kubeletExtraArgs`.
-    Kubelet,
-}
-
-impl ArgOwner {
-    /// Name of the component's program.
-    pub fn program(self) -> &'static str {
-        match self {
-            Self::ApiServer => "kube-apiserver",
-            Self::ControllerManager => "kube-controller-manager",
-            Self::Scheduler => "kube-scheduler",
-            Self::Etcd => "etcd",
-            Self::Kubelet => "kubelet",
-        }
-    }
-
-    /// The name by which the program knows a flag. Programs of Kubernetes take `_` for `-` (component-base
-    /// `WordSepNormalizeFunc`), etcd does not.
-    pub fn flag_name(self, written: &str) -> String {
-        match self {
-            Self::Etcd => written.to_owned(),
-            _ => written.replace('_', "-"),
-        }
-    }
-
-    /// The target of patches for its manifest or configuration.
-    pub fn patch_target(self) -> PatchTarget {
-        match self {
-            Self::ApiServer => PatchTarget::KubeApiserver,
-            Self::ControllerManager => PatchTarget::KubeControllerManager,
-            Self::Scheduler => PatchTarget::KubeScheduler,
-            Self::Etcd => PatchTarget::Etcd,
-            Self::Kubelet => PatchTarget::KubeletConfiguration,
-        }
-    }
-}
 
 /// An argument that is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -385,13 +338,4 @@ pub fn static_pods_fault(path: &str) -> Option<String> {
             show(path)
         )
     })
-}
-
-/// Go's `strconv.ParseBool`, which flags use.
-pub fn parse_go_bool(text: &str) -> Option<bool> {
-    match text {
-        "1" | "t" | "T" | "TRUE" | "true" | "True" => Some(true),
-        "0" | "f" | "F" | "FALSE" | "false" | "False" => Some(false),
-        _ => None,
-    }
 }

@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 use super::ManifestError;
 use super::args::{BaseArgs, command_args};
 use super::faults::Fault;
-use super::forbidden::parse_go_bool;
+use super::parse_go_bool;
 use super::patches::patched_configuration;
 use super::setting_rules::kubelet_faults;
 use super::settings::{Settings, overrides};

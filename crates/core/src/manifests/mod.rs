@@ -9,6 +9,7 @@ mod agent;
 pub mod api_server_files;
 mod apiserver;
 mod arg_needs;
+mod arg_owner;
 mod args;
 mod controller_manager;
 mod env_source;
@@ -42,17 +43,16 @@ pub use agent::AgentCredentials;
 pub use apiserver::api_server_settings;
 pub(crate) use apiserver::{pod_ranges, service_ranges};
 pub(crate) use arg_needs::{election_fault, unconfigured_plugin};
+pub use arg_owner::ArgOwner;
 pub(crate) use args::kubelet_value;
+pub use args::parse_go_bool;
 pub use controller_manager::{controller_manager_signs, signing_argument};
 pub(crate) use env_source::env_source_faults;
 pub use error::ManifestError;
 pub(crate) use error::cannot_apply;
 pub use etcd_machine::{check_etcd_patches, etcd_machine_files};
 pub use files::{check_patches, machine_files};
-pub use forbidden::{
-    ArgOwner, ForbiddenArg, forbidden_arg, forbidden_env, parse_go_bool, rival_args,
-    static_pods_fault,
-};
+pub use forbidden::{ForbiddenArg, forbidden_arg, forbidden_env, rival_args, static_pods_fault};
 pub(crate) use known_flags::{
     flag_check, flag_faults, gate_faults, in_every_release, kubeadm_gate_fault,
 };

@@ -1,7 +1,7 @@
 //! The sizes of nodes' pod ranges with which a controller manager starts, be they in `extraArgs` or in a patch.
 
 use super::args::last_value;
-use super::forbidden::parse_go_bool;
+use super::parse_go_bool;
 use crate::crd::Arg;
 use crate::domain::{Cidr, show};
 

@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
+use super::ArgOwner;
 use super::args::last_value;
 use super::etcd;
-use super::forbidden::ArgOwner;
 use super::kubelet::{Host, machine_configuration, standalone_configuration};
 use super::listeners::overlap;
 use super::settings::{Settings, overrides};

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::args::kubelet_value;
 use super::flag_values::{pairs, whole};
-use super::forbidden::parse_go_bool;
+use super::parse_go_bool;
 use crate::crd::Arg;
 use crate::domain::{elements, parse_go_duration, untrusted};
 use crate::versions::ArgumentOrder;

@@ -11,10 +11,10 @@ use crate::crd::{Arg, Check};
 use crate::domain::{Cidr, IgnoredChecks, show};
 use crate::manifests::arg_needs::{election_fault, read_by, unconfigured_plugin};
 use crate::manifests::args::last_value;
-use crate::manifests::forbidden::{ArgOwner, rival_args};
 use crate::manifests::listeners::{Listener, asked_port, listeners, port_twice, serves};
 use crate::manifests::node_masks::node_mask_faults;
 use crate::manifests::volumes::Volumes;
+use crate::manifests::{ArgOwner, rival_args};
 use crate::versions::flag_type;
 
 /// Checks that the component starts, and answers its probes and clients. `before` is its container without patches.

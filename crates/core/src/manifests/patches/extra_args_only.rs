@@ -4,7 +4,7 @@
 use crate::crd::Arg;
 use crate::domain::show;
 use crate::manifests::args::last_value;
-use crate::manifests::forbidden::{ArgOwner, parse_go_bool};
+use crate::manifests::{ArgOwner, parse_go_bool};
 
 /// The first such change from the `rendered` arguments to the `patched` ones, and the fix.
 pub(super) fn reserved_change(

@@ -9,7 +9,7 @@ use super::command_line::{args, has_variable};
 use super::{changed, patched};
 use crate::crd::{Arg, PatchTarget};
 use crate::domain::{Patch, elements};
-use crate::manifests::forbidden::ArgOwner;
+use crate::manifests::ArgOwner;
 
 /// An object before and after its patches.
 pub(in crate::manifests) struct Outcome<'a> {

@@ -14,8 +14,8 @@ use super::{patched, stays, typed};
 use crate::crd::{Arg, Check};
 use crate::domain::{IgnoredChecks, Patch, show};
 use crate::manifests::ManifestError;
-use crate::manifests::forbidden::{ArgOwner, ForbiddenArg, forbidden_arg, forbidden_env};
 use crate::manifests::known_flags::{flag_check, in_every_release, word_faults};
+use crate::manifests::{ArgOwner, ForbiddenArg, forbidden_arg, forbidden_env};
 
 /// Fields that refer to API objects. The kubelet refuses a static pod with any of them (`HasAPIObjectReference`).
 const REFERENCES: [&str; 17] = [

@@ -8,7 +8,7 @@ use super::{EVERYWHERE, LOOPBACK, Move, Socket};
 use crate::crd::{Arg, PatchTarget};
 use crate::domain::{Cidr, ControlPlane, elements};
 use crate::manifests::args::last_value;
-use crate::manifests::forbidden::parse_go_bool;
+use crate::manifests::parse_go_bool;
 use crate::manifests::patches::{Outcome, flags_of, named};
 use crate::versions::{Component, image};
 

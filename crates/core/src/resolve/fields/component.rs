@@ -275,6 +275,21 @@ pub fn lay_over(below: &mut domain::Kubelet, above: domain::Kubelet) {
     below.extra_args.extend(above.extra_args);
 }
 
+/// Checks `kubeletExtraArgs` of the machine called `name`.
+pub(crate) fn own_kubelet_args(
+    checker: &mut Checker,
+    path: &str,
+    name: &str,
+    given: Option<&Vec<Arg>>,
+) -> Vec<Arg> {
+    let args = args(checker, path, ArgOwner::Kubelet, given);
+    allowed_args(checker, path, ArgOwner::Kubelet, &args);
+    checker.accept_repeats(path, |_, arg| {
+        arg.name == "hostname-override" && arg.value == name
+    });
+    args
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;

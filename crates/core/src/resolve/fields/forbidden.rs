@@ -41,21 +41,6 @@ pub fn allowed_args(checker: &mut Checker, path: &str, owner: ArgOwner, args: &[
     }
 }
 
-/// Checks `kubeletExtraArgs` of the machine called `name`.
-pub(crate) fn own_kubelet_args(
-    checker: &mut Checker,
-    path: &str,
-    name: &str,
-    given: Option<&Vec<Arg>>,
-) -> Vec<Arg> {
-    let args = super::args(checker, path, ArgOwner::Kubelet, given);
-    allowed_args(checker, path, ArgOwner::Kubelet, &args);
-    checker.accept_repeats(path, |_, arg| {
-        arg.name == "hostname-override" && arg.value == name
-    });
-    args
-}
-
 /// Checks that no environment variable sets a forbidden argument.
 pub fn allowed_envs(checker: &mut Checker, path: &str, owner: ArgOwner, envs: &[EnvVar]) {
     for (index, env) in envs.iter().enumerate() {

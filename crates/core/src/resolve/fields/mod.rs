@@ -33,12 +33,12 @@ use crate::versions::{etcd_minor, supported_minors};
 
 pub use agent::agent;
 pub use certificates::{CertificateFields, certificates};
+pub(crate) use component::own_kubelet_args;
 pub use component::{
     args, args_find_static_pods, component, env_vars, finds_static_pods, free_form, kubelet,
     lay_over,
 };
 pub use etcd::{apart_from_data, etcd_members};
-pub(crate) use forbidden::own_kubelet_args;
 pub use forbidden::{allowed_args, allowed_envs};
 pub(crate) use installation::installation;
 pub use inventory::{Inherited, inventory, split};
