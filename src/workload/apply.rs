@@ -8,12 +8,12 @@ use kube::Client;
 use kube::core::ApiResource;
 use serde_json::Value;
 
-use super::FIELD_MANAGER;
 use super::client::CALL_DEADLINE;
 use super::config_maps::{is_kept, keep_without_hash};
 use super::desired::{Desired, Stage};
 use super::difference::{difference, has_left_over};
 use super::pages::Weighed;
+use super::{FIELD_MANAGER, keep_running_pods, running_config};
 use crate::bounds::Bound;
 use crate::kube_ext::apply::{dry_run, live, server_side_apply};
 use crate::kube_ext::call::CallError;
@@ -173,9 +173,13 @@ pub(crate) async fn would_write(
         CALL_DEADLINE,
     )
     .await;
-    let Some(live) = live.map_err(|error| failed(&error))? else {
+    let Some(mut live) = live.map_err(|error| failed(&error))? else {
         return Ok(Some("is missing".to_owned()));
     };
+    // `seedbed adopt` says so before there is an operator.
+    if let Some(patch) = running_config(&desired.object) {
+        json_patch::merge(&mut live, &patch);
+    }
     let differs = difference(&with_live_values(desired, Some(&live)), &live);
     let differs = differs.filter(|_| live["metadata"]["annotations"][KEPT] != "false");
     Ok(differs.map(|path| format!("differs in {path}")))
@@ -227,6 +231,7 @@ fn with_live_values(desired: &Desired, live: Option<&Value>) -> Value {
         }
     }
     keep_without_hash(&mut object, live);
+    keep_running_pods(&mut object, live);
     object
 }
 
@@ -318,6 +323,27 @@ mod tests {
         control_plane.kube_proxy.config = [("mode".to_owned(), json!("nftables"))].into();
         let given = of_kube_proxy(&control_plane);
         assert_eq!(with_live_values(&given, Some(&edited)), given.object);
+    }
+
+    #[test]
+    fn the_pods_of_an_adopted_kube_proxy_restart_only_for_another_configuration() {
+        let daemon_set = |control_plane: &ControlPlane| {
+            let mut objects = addons(control_plane).unwrap().into_iter();
+            objects.find(|it| it.kind() == "DaemonSet").unwrap()
+        };
+        let mut control_plane = control_plane(1);
+        let desired = daemon_set(&control_plane);
+        let mut live = desired.object.clone();
+        let of_kubeadm = json!({"spec": {"template": {"metadata": {"annotations": null}}}});
+        json_patch::merge(&mut live, &of_kubeadm);
+        let restarts =
+            |desired, live: &Value| with_live_values(desired, Some(live))["spec"] != live["spec"];
+        assert!(restarts(&desired, &live));
+        json_patch::merge(&mut live, &running_config(&desired.object).unwrap());
+        assert!(!restarts(&desired, &live));
+        control_plane.kube_proxy.config = [("mode".to_owned(), json!("nftables"))].into();
+        let other = daemon_set(&control_plane);
+        assert!(restarts(&other, &live));
     }
 
     #[test]

@@ -10,6 +10,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use futures::{StreamExt, TryStreamExt, stream};
+use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::{Node, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{
     Condition, ManagedFieldsEntry, OwnerReference,
@@ -46,7 +47,7 @@ use crate::pki::issue::issue_leaf;
 use crate::pki::secret_names::PkiSecret;
 use crate::pki::{Ca, valid_until};
 use crate::runtime::clock::Clock;
-use crate::workload::{FIELD_MANAGER, NodeMarks, node_marks};
+use crate::workload::{FIELD_MANAGER, NodeMarks, node_marks, running_config};
 
 /// How long API servers may take to come back with new certificates.
 const REVIVAL: Duration = Duration::from_secs(300);
@@ -90,6 +91,7 @@ pub(super) async fn take_over(args: &Adopt, mut manifest: Manifest, ssh: &Ssh) -
         own = Some((state, recipients));
     }
     mark(&workload, &review).await?;
+    mark_kube_proxy(&workload, &review).await?;
     let mut said = Box::pin(transfer(capsule(&manifest, &review)?, None, &seed)).await?;
 
     // An earlier run may have stored other leaves than this one has issued.
@@ -278,6 +280,22 @@ async fn mark(workload: &Workload, review: &Review) -> Result<()> {
             let node = json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "labels": labels}});
             api.patch_metadata(name, &params, &Patch::Apply(node))
                 .await?;
+        }
+    }
+    Ok(())
+}
+
+/// Notes that kube-proxy runs with the configuration of the manifest, or the operator would restart it.
+async fn mark_kube_proxy(workload: &Workload, review: &Review) -> Result<()> {
+    let api = Api::<DaemonSet>::namespaced(workload.client.clone(), "kube-system");
+    for desired in &review.rendered[0].workload_objects {
+        if let Some(patch) = running_config(&desired.object) {
+            api.patch_metadata(
+                desired.name(),
+                &PatchParams::default(),
+                &Patch::Merge(patch),
+            )
+            .await?;
         }
     }
     Ok(())

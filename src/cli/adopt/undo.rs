@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
-use k8s_openapi::api::apps::v1::Deployment;
+use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
 use k8s_openapi::api::core::v1::{Node, Secret};
 use kube::api::{
     ApiResource, DeleteParams, DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams,
@@ -217,7 +217,7 @@ async fn hold(seed: &Seed, name: &str, pools: &[NodePool], runs: bool) -> Result
     Ok(())
 }
 
-/// Removes Seedbed's labels from the Nodes, and the tokens and rights of its pools.
+/// Removes Seedbed's marks from the Nodes and kube-proxy, and the tokens and rights of its pools.
 async fn unmark(client: &Client) -> Result<()> {
     let api = Api::<Node>::all(client.clone());
     for node in nodes(client).await? {
@@ -236,6 +236,14 @@ async fn unmark(client: &Client) -> Result<()> {
                 .await?;
         }
     }
+    let proxy = Api::<DaemonSet>::namespaced(client.clone(), "kube-system");
+    let patch =
+        Patch::Merge(json!({"metadata": {"annotations": {"seedbed.dev/config-hash": null}}}));
+    unless_missing(
+        proxy
+            .patch_metadata("kube-proxy", &PatchParams::default(), &patch)
+            .await,
+    )?;
     let tokens = ListParams::default().labels(names::TOKEN_LABEL_CONTROL_PLANE);
     let secrets = Api::<Secret>::namespaced(client.clone(), "kube-system");
     secrets

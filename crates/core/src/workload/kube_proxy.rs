@@ -14,6 +14,34 @@ use crate::yaml::to_yaml;
 /// Annotation of kube-proxy's pods with the hash of their configuration.
 const CONFIG_HASH: &str = "seedbed.dev/config-hash";
 
+/// The merge patch that says of kubeadm's DaemonSet that its pods run with the `desired` configuration. It annotates the
+/// DaemonSet itself, because an annotation of the pods would restart them. `None`: this is another object.
+pub fn running_config(desired: &Value) -> Option<Value> {
+    let hash = desired
+        .pointer("/spec/template/metadata/annotations")?
+        .get(CONFIG_HASH)?;
+    Some(json!({"metadata": {"annotations": {CONFIG_HASH: hash}}}))
+}
+
+/// Leaves the hash out of the pods of `object` for as long as those of `live` are known to run with that configuration.
+pub fn keep_running_pods(object: &mut Value, live: &Value) {
+    let hash = |metadata: &Value| metadata["annotations"].get(CONFIG_HASH).cloned();
+    let Some(pods) = object.pointer_mut("/spec/template/metadata") else {
+        return;
+    };
+    let is_adopted = hash(&live["spec"]["template"]["metadata"]).is_none();
+    if is_adopted && hash(pods).is_some_and(|wanted| hash(&live["metadata"]) == Some(wanted)) {
+        let mut without = json!({"annotations": {CONFIG_HASH: null}});
+        if pods["annotations"]
+            .as_object()
+            .is_some_and(|all| all.len() == 1)
+        {
+            without["annotations"].take();
+        }
+        json_patch::merge(pods, &without);
+    }
+}
+
 /// ServiceAccount, rights, configuration and DaemonSet.
 pub(super) fn objects(control_plane: &ControlPlane) -> Result<Vec<Desired>, BuildError> {
     let image = versions::image(control_plane, Component::KubeProxy)?;

@@ -31,6 +31,8 @@ pub use desired::{BuildError, Desired, Stage};
 pub use difference::difference;
 pub use kube_proxy::kube_proxy_configuration;
 pub(crate) use kube_proxy::kube_proxy_daemon_set;
+#[doc(hidden)]
+pub use kube_proxy::{keep_running_pods, running_config};
 pub use node_marks::{NodeChange, NodeMarks, Origin, annotated_socket, mark_revisions, node_marks};
 #[doc(hidden)]
 pub use node_view::is_leaving;
