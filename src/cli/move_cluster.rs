@@ -22,6 +22,7 @@ use super::up::state::{self, Recipient};
 use super::{inventory, manifest, printable};
 use crate::backup::LATEST;
 use crate::capsule::Capsule;
+use crate::crd::EtcdCluster;
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
@@ -147,6 +148,8 @@ async fn from_stored(args: &Move, mut target: Seed) -> Result<String> {
     if let Some(namespace) = namespaces.into_iter().flatten().next() {
         target.namespace.clone_from(namespace);
     }
+    // Nobody should be asked before the seed is known to have Seedbed's kinds.
+    target.get::<EtcdCluster>(name).await?;
     let risk = match capsule.hosted_in {
         Some(_) => {
             "No other seed may manage it any more. Its own operator is held once its API answers."
