@@ -29,7 +29,21 @@ impl Findings {
 
     /// The same once something was `done`.
     pub(super) fn tell_after(&self, done: &str) -> Result<()> {
-        self.notes.iter().for_each(|note| say("note", note));
+        // Most machines have the same to say.
+        let mut notes: Vec<(Vec<&str>, &str)> = Vec::new();
+        for (about, text) in self
+            .notes
+            .iter()
+            .map(|it| it.split_once(": ").unwrap_or(("", it)))
+        {
+            match notes.iter_mut().find(|(_, known)| *known == text) {
+                Some((all, _)) => all.push(about),
+                None => notes.push((vec![about], text)),
+            }
+        }
+        for (all, text) in notes {
+            say("note", &format!("{}: {text}", shortened(&all)));
+        }
         let lines = self.obstacles.iter().flat_map(|text| text.lines());
         let lines: String = lines
             .map(|line| format!("\n  {}", untrusted(line, 1024)))
@@ -38,5 +52,13 @@ impl Findings {
             true => Ok(()),
             false => Err(format!("{done}, because of:{lines}").into()),
         }
+    }
+}
+
+/// The first names, and how many more there are.
+fn shortened(names: &[&str]) -> String {
+    match names.split_at_checked(5) {
+        Some((first, more @ [_, ..])) => format!("{} and {} more", first.join(", "), more.len()),
+        _ => names.join(", "),
     }
 }
