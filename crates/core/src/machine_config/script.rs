@@ -11,7 +11,9 @@ use base64::engine::general_purpose::STANDARD;
 use super::boot::{self, Command};
 use super::stored::Stored;
 use super::{Contents, SUCCESS_MARKER};
-use crate::machine::{AGENT_FOLDER, AGENT_MANIFEST, BOOT_REVISION, KUBELET_DROP_IN, NodeFile};
+use crate::machine::{
+    AGENT_FOLDER, AGENT_MANIFEST, BOOT_REVISION, KUBELET_DROP_IN, KUBELET_SOURCE, NodeFile,
+};
 
 mod needs;
 
@@ -81,9 +83,14 @@ pub(super) fn stored(contents: &Contents, optional: Vec<Command>, budget_bytes: 
 /// Whether a running machine that lacks its agent gets this file with it.
 fn is_of_agent(file: &NodeFile) -> bool {
     let is_below = |folder| crate::domain::is_below(&file.path, folder);
-    [AGENT_FOLDER, AGENT_MANIFEST, KUBELET_DROP_IN]
-        .into_iter()
-        .any(is_below)
+    [
+        AGENT_FOLDER,
+        AGENT_MANIFEST,
+        KUBELET_DROP_IN,
+        KUBELET_SOURCE,
+    ]
+    .into_iter()
+    .any(is_below)
 }
 
 /// Writes the line that puts a file in place. `printf` is built into shells, so no list of processes shows a key.
