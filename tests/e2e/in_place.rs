@@ -36,6 +36,7 @@ const PROGRAMS: [&str; 4] = [
 ];
 
 #[test]
+#[ignore = "takes long: make soak"]
 fn arguments_certificates_and_patch_releases_reach_machines_that_run() {
     stage::run_alone(|stage| kills::with_an_operator(stage, "in-place", changed));
 }
