@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs all checks and tests, the cheapest first. Stops after the first group that fails. Clippy, rustdoc, cargo-deny
-# and the search run in the background, and report at the end.
+# Runs all checks and tests, the cheapest first. Stops after the first group that fails. Clippy, rustdoc, cargo-deny,
+# the scenarios and the search run in the background, and report at the end.
 # Usage: tests/run.sh [GROUP...]   (default: all groups and the static checks)
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -69,7 +69,7 @@ aside() { # name, function
     local begin="echo 19 >/proc/self/autogroup || renice -n 19 -p \$\$"
     # Linux divides CPU time among sessions, and niceness only counts within one. So this is a session of its own.
     : >"$logs/$1.log"
-    setsid bash -euo pipefail -c "$(declare -p cache logs); $(declare -f "$2"); $begin; $2" \
+    setsid bash -euo pipefail -c "$(declare -p cache logs programs); $(declare -f "$2"); $begin; $2" \
         >"$logs/$1.log" 2>&1 </dev/null &
     asides[$1]=$!
 }
@@ -159,6 +159,11 @@ search() {
     cargo test --locked "${options[@]}" --test membership_search
 }
 
+# Their clock is simulated, so they can wait for whatever CPU time other tests leave.
+scenarios() {
+    "${programs[sim]}"
+}
+
 # Runs each crate's unit tests in its folder, as Cargo does: proptest looks for its regressions there.
 unit_tests() {
     local crate program status=0
@@ -241,11 +246,11 @@ for group in "${chosen[@]}"; do
     # Split into words on purpose.
     # shellcheck disable=SC2086
     case $group in
-        search*) aside search search ;;
+        search* | scenarios*) aside "${group%% *}" "${group%% *}" ;;
         *) run_group $group </dev/null ;;
     esac
 done
-for name in lints dependencies search; do
+for name in lints dependencies scenarios search; do
     if [ -n "${asides[$name]:-}" ]; then
         say "$name (ran in the background)"
         status=0
