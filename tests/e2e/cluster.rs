@@ -131,9 +131,10 @@ impl<'a> Cluster<'a> {
         Ok(ids.map(str::to_owned).collect())
     }
 
-    /// Starts a client that writes through the load balancer.
+    /// Starts a client that writes through the load balancer, to see whether the cluster takes writes. It keeps no connection:
+    /// one to a machine without an agent hangs for a minute once that machine's etcd member is removed.
     pub fn writer(&self) -> Result<Load> {
-        self.load(&[Work::Write])
+        self.load(&[Work::WriteAnew])
     }
 
     /// Starts clients that do this work through the load balancer.

@@ -58,6 +58,8 @@ const RESTART: SignedDuration = SignedDuration::from_mins(4);
 pub enum Work {
     /// Write one of a hundred ConfigMaps, 20 times per second, without waiting for earlier writes. Slow answers slow this down.
     Write,
+    /// The same on a new connection each time, five times per second.
+    WriteAnew,
     /// Get a Namespace, which an API server reads from a quorum of etcd, ten times per second, on one connection until it fails.
     Read,
     /// The same on a new connection each time.
@@ -102,10 +104,15 @@ impl Work {
     fn pace(self) -> (Duration, usize) {
         match self {
             Self::Write => (Duration::from_millis(50), 50),
+            Self::WriteAnew => (Duration::from_millis(200), 50),
             Self::Read | Self::ReadAnew => (Duration::from_millis(100), 50),
             Self::Watch => (Duration::from_secs(1), 1),
             Self::Exec => (Duration::from_secs(2), 1),
         }
+    }
+
+    fn writes(self) -> bool {
+        matches!(self, Self::Write | Self::WriteAnew)
     }
 
     /// Whether requests share a connection.
@@ -119,7 +126,7 @@ impl Work {
         let write = format!("{CONFIG_MAPS}/{name}?fieldManager=load&force=true");
         let watch = format!("{CONFIG_MAPS}?watch=true");
         let (method, path) = match self {
-            Self::Write => (Method::PATCH, write.as_str()),
+            Self::Write | Self::WriteAnew => (Method::PATCH, write.as_str()),
             Self::Read | Self::ReadAnew => (Method::GET, "/api/v1/namespaces/default"),
             Self::Watch => (Method::GET, watch.as_str()),
             Self::Exec => (
@@ -131,6 +138,9 @@ impl Work {
         let request = Request::builder().method(method).uri(path);
         let request = match self {
             Self::Write => request.header(CONTENT_TYPE, "application/apply-patch+yaml"),
+            Self::WriteAnew => request
+                .header(CONTENT_TYPE, "application/apply-patch+yaml")
+                .header(CONNECTION, "close"),
             Self::ReadAnew => request.header(CONNECTION, "close"),
             Self::Exec => request
                 .header(CONNECTION, "Upgrade")
@@ -146,9 +156,9 @@ impl Work {
             "metadata": {"name": name},
             "data": {"value": number.to_string()},
         });
-        let body = match self {
-            Self::Write => object.to_string().into_bytes(),
-            _ => Vec::new(),
+        let body = match self.writes() {
+            true => object.to_string().into_bytes(),
+            false => Vec::new(),
         };
         request.body(Body::from(body))
     }
@@ -175,7 +185,7 @@ impl Failure {
     /// silently drops those that other members forward to it.
     fn lost_at(&self) -> Option<Timestamp> {
         let says = |text: &str| self.why.contains(text);
-        if self.work != Work::Write || self.took > ETCD_TIMEOUT + BUSY {
+        if !self.work.writes() || self.took > ETCD_TIMEOUT + BUSY {
             None
         } else if says("raft proposal dropped") || says("etcdserver: leader changed") {
             Some(self.at + self.took)
@@ -387,7 +397,7 @@ async fn go_on(work: Work, kubeconfig: &Kubeconfig, stop: &CancellationToken) ->
             }
             Some(outcome) = under_way.next() => seen.note(outcome) && !is_over,
         };
-        if ends_gap && work == Work::Write {
+        if ends_gap && work.writes() {
             seen.longest_gap = seen.longest_gap.max(last.elapsed());
             last = Instant::now();
         }
