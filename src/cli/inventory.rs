@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clap::Args;
 use k8s_openapi::api::core::v1::Secret;
+use kube::api::ApiResource;
 use kube::{Api, Client, ResourceExt};
 use tokio::time::sleep;
 
@@ -48,6 +49,9 @@ pub(super) struct Inventory {
     pub folders: [String; 2],
     /// Whether a request on a machine's Secret takes it out of the cluster.
     pub releases: bool,
+    /// Whether every machine has an etcd member, so that none can take another's place.
+    pub lacks_spare: bool,
+    pub resource: ApiResource,
     uid: String,
     /// What the names of its machines' Secrets begin with.
     cluster: String,
@@ -67,6 +71,10 @@ fn host(
         address: address.and_then(|address| address.parse().ok()),
         hostname: hostname.cloned(),
     }
+}
+
+fn are_all_needed(machines: &[crd::Machine], voters: i32) -> bool {
+    usize::try_from(voters).is_ok_and(|voters| machines.len() <= voters)
 }
 
 impl Inventory {
@@ -99,6 +107,8 @@ impl Inventory {
                 data_dir.map_or("/var/lib/etcd", String::as_str).to_owned(),
             ],
             releases: true,
+            lacks_spare: false,
+            resource: ApiResource::erase::<K>(&()),
             uid: object.uid().unwrap_or_default(),
             cluster: object.name_any(),
             is_pool: false,
@@ -110,6 +120,7 @@ impl Inventory {
         let data_dir = spec.etcd.as_ref().and_then(|etcd| etcd.data_dir.as_ref());
         Self {
             releases: spec.has_stacked_etcd(),
+            lacks_spare: spec.has_stacked_etcd() && are_all_needed(&spec.machines, spec.replicas),
             ..Self::new(object, &spec.machines, spec.certificates.as_ref(), data_dir)
         }
     }
@@ -117,7 +128,10 @@ impl Inventory {
     pub(super) fn of_etcd_cluster(object: &EtcdCluster) -> Self {
         let spec = &object.spec;
         let (certificates, data_dir) = (spec.certificates.as_ref(), spec.data_dir.as_ref());
-        Self::new(object, &spec.machines, certificates, data_dir)
+        Self {
+            lacks_spare: are_all_needed(&spec.machines, spec.size),
+            ..Self::new(object, &spec.machines, certificates, data_dir)
+        }
     }
 
     pub(super) fn of_pool(object: &NodePool, control_plane: Option<&ControlPlane>) -> Self {

@@ -1,13 +1,15 @@
 //! `seedbed reset`: takes a machine out of its cluster, and removes Kubernetes from it.
 
 use std::error::Error;
+use std::fmt::Debug;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::{Patch, PatchParams};
-use kube::{Api, ResourceExt};
+use kube::api::{DynamicObject, Patch, PatchParams};
+use kube::{Api, Client, Resource, ResourceExt};
+use serde::de::DeserializeOwned;
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -32,7 +34,7 @@ pub(super) struct Reset {
     /// A machine of its spec.
     machine: String,
 
-    /// Afterwards let the machine join again, for seedbed deliver.
+    /// Afterwards let the machine join again, for seedbed deliver. Without a spare, etcd is one member short until then.
     #[arg(long = "return")]
     returns: bool,
 
@@ -53,16 +55,29 @@ pub(super) struct Reset {
 }
 
 pub(super) async fn reset(args: Reset) -> Result<(), Box<dyn Error>> {
-    let (inventory, secrets) = match args.file {
+    let (inventory, seed) = match args.file {
         Some(file) => (of_manifest(file, &args.name)?, None),
         None => {
             let (client, namespace) = seed::connect(args.namespace).await?;
             let inventory = Inventory::find(&client, &namespace, &args.name).await?;
-            (inventory, Some(Api::namespaced(client, &namespace)))
+            let seed = Seed::new(client, &namespace, &inventory);
+            (inventory, Some(seed))
         }
     };
     let host = inventory.host(&args.machine)?;
     let (name, destination) = (&host.name, &host.destination);
+    let gives_up = args.returns && inventory.lacks_spare;
+    if gives_up && inventory.hosts.len() == 1 {
+        return Err(
+            format!("{name} has etcd's only member; add a spare to spec.machines first").into(),
+        );
+    }
+    if gives_up {
+        say(
+            name,
+            "has no spare: etcd is one member short until it is back",
+        );
+    }
     let question = format!("This erases Kubernetes on `ssh {destination}`. To go on, type {name}:");
     if ask(&question)? != *name {
         return Err("nothing was done; type the machine's name".into());
@@ -70,15 +85,18 @@ pub(super) async fn reset(args: Reset) -> Result<(), Box<dyn Error>> {
     // Before the cluster loses the machine.
     let ssh = args.ssh.open()?;
     let session = deliver::identified(&ssh, host).await?;
-    if let Some(secrets) = &secrets {
-        released(&inventory, secrets, host).await?;
+    if let Some(seed) = &seed {
+        released(&inventory, seed, host, gives_up).await?;
     }
     let folders = inventory.folders.each_ref().map(String::as_str);
     let erased = deliver::erase(&session, folders).await;
     erased.map_err(|error| format!("{name}: {error}"))?;
     say(name, "is erased; a reboot clears its packet filter, too");
-    if let Some(secrets) = secrets.as_ref().filter(|_| args.returns) {
-        request(&inventory, secrets, host, None).await?;
+    if let Some(seed) = seed.as_ref().filter(|_| args.returns) {
+        if gives_up {
+            seed.announce(&inventory, host, false).await?;
+        }
+        seed.request(&inventory, host, None).await?;
         let object = &inventory.arguments;
         say(
             name,
@@ -118,9 +136,14 @@ fn of_manifest(file: PathBuf, name: &str) -> Result<Inventory, Box<dyn Error>> {
         .ok_or_else(missing)?)
 }
 
-/// Requests the release of a machine, and waits for it.
-async fn released(inventory: &Inventory, api: &Api<Secret>, host: &Host) -> Result<(), String> {
-    let (object, name) = (&inventory.arguments, &host.name);
+/// Requests the release of a machine, and waits for it. With `gives_up`, its member goes although no other takes its place.
+async fn released(
+    inventory: &Inventory,
+    seed: &Seed,
+    host: &Host,
+    gives_up: bool,
+) -> Result<(), String> {
+    let (object, name, api) = (&inventory.arguments, &host.name, &seed.secrets);
     match inventory.secret(api, host).await? {
         Some(secret) if release::is_released(&secret) => return Ok(()),
         // Without its Secret, nothing says that a machine does not serve.
@@ -134,7 +157,15 @@ async fn released(inventory: &Inventory, api: &Api<Secret>, host: &Host) -> Resu
                 "with etcd elsewhere, Seedbed releases no machine; delete the Node {name}, and add --force -f FILE"
             ));
         }
-        Some(_) => request(inventory, api, host, Some("seedbed reset")).await?,
+        Some(_) => seed.request(inventory, host, Some("seedbed reset")).await?,
+    }
+    if gives_up {
+        seed.announce(inventory, host, true).await?;
+    } else if inventory.lacks_spare {
+        say(
+            name,
+            "keeps a healthy member until a spare has taken over: add one to spec.machines, or run this with --return",
+        );
     }
     say(
         name,
@@ -149,33 +180,91 @@ async fn released(inventory: &Inventory, api: &Api<Secret>, host: &Host) -> Resu
         }
         sleep(Duration::from_secs(1)).await;
     }
+    if gives_up {
+        seed.announce(inventory, host, false).await?;
+    }
     Err(format!(
         "{name} is not released yet, and was not erased; run this again, or remove {} from its Secret to keep it",
         names::ANNOTATION_RELEASE_REQUESTED
     ))
 }
 
-/// Sets the request on a machine's Secret; `None` removes it.
-async fn request(
-    inventory: &Inventory,
-    api: &Api<Secret>,
-    host: &Host,
-    why: Option<&str>,
+/// The objects whose annotations tell the operator about a reset.
+struct Seed {
+    secrets: Api<Secret>,
+    owners: Api<DynamicObject>,
+}
+
+impl Seed {
+    fn new(client: Client, namespace: &str, inventory: &Inventory) -> Self {
+        Self {
+            secrets: Api::namespaced(client.clone(), namespace),
+            owners: Api::namespaced_with(client, namespace, &inventory.resource),
+        }
+    }
+
+    /// Sets the request on a machine's Secret; `None` removes it.
+    async fn request(
+        &self,
+        inventory: &Inventory,
+        host: &Host,
+        why: Option<&str>,
+    ) -> Result<(), String> {
+        let (name, key) = (
+            inventory.secret_name(host),
+            names::ANNOTATION_RELEASE_REQUESTED,
+        );
+        let done = annotate(&self.secrets, &name, key, |_| why.map(str::to_owned)).await;
+        done.map_err(|error| format!("cannot annotate Secret {name}: {error}"))
+    }
+
+    /// Adds a machine to those that are reimaged, or takes it off. Their members go without a replacement.
+    async fn announce(
+        &self,
+        inventory: &Inventory,
+        host: &Host,
+        is_reimaged: bool,
+    ) -> Result<(), String> {
+        let change = |named: &str| {
+            let others = named.split(',').map(str::trim);
+            let others = others.filter(|name| !name.is_empty() && *name != host.name);
+            let all: Vec<_> = others.chain(is_reimaged.then_some(&*host.name)).collect();
+            (!all.is_empty()).then(|| all.join(","))
+        };
+        let key = names::ANNOTATION_REIMAGED;
+        let done = annotate(&self.owners, &inventory.name, key, change).await;
+        done.map_err(|error| format!("cannot annotate {}: {error}", inventory.title))
+    }
+}
+
+/// Changes an annotation. A missing one counts as empty, and `None` removes it.
+async fn annotate<K: Resource + Clone + Debug + DeserializeOwned>(
+    api: &Api<K>,
+    name: &str,
+    key: &str,
+    change: impl Fn(&str) -> Option<String>,
 ) -> Result<(), String> {
-    let patch = json!({"metadata": {"annotations": {names::ANNOTATION_RELEASE_REQUESTED: why}}});
-    let (name, params) = (inventory.secret_name(host), PatchParams::default());
+    let attempt = async || {
+        let stored = api.get_metadata(name).await?.metadata.annotations;
+        let value = change(
+            stored
+                .unwrap_or_default()
+                .get(key)
+                .map_or("", String::as_str),
+        );
+        let patch = Patch::Merge(json!({"metadata": {"annotations": {key: value}}}));
+        api.patch_metadata(name, &PatchParams::default(), &patch)
+            .await
+    };
     let mut last = String::new();
     // The machine may have had the virtual IP.
     for _ in 0..15 {
-        match api
-            .patch_metadata(&name, &params, &Patch::Merge(&patch))
-            .await
-        {
+        match attempt().await {
             Ok(_) => return Ok(()),
             Err(kube::Error::Api(status)) if status.code < 500 => return Err(status.message),
             Err(error) => last = super::reason(&error),
         }
         sleep(Duration::from_secs(2)).await;
     }
-    Err(format!("cannot annotate Secret {name}: {last}"))
+    Err(last)
 }
