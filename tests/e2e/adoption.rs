@@ -200,7 +200,10 @@ fn another_seed_adopts_backs_up_renews_and_replaces_a_member() {
         site.run(&format!("{ADOPT} --seed seed --undo"))?;
         let left = outside("kubectl -n clusters get controlplanes.seedbed.dev,secrets -o name")?;
         ensure!(!left.contains("prod"), "{left}");
-        Ok(())
+        // With the certificate that the kubelet rotates, as kubeadm expects.
+        site.servers.servers[0]
+            .shell_output("grep -q 'client-key: .*client-current.pem' /etc/kubernetes/kubelet.conf")
+            .map(drop)
     });
 }
 

@@ -23,5 +23,10 @@ rm -f $units/20-seedbed.conf $units/10-seedbed-first-boot.conf
 rmdir $units 2>/dev/null || true
 systemctl daemon-reload
 rm -f "$1/member/seedbed"
+# A renewal has embedded a certificate, which kubeadm would let expire. It expects the one that the kubelet rotates.
+rotated=/var/lib/kubelet/pki/kubelet-client-current.pem kubeconfig=/etc/kubernetes/kubelet.conf
+if [ -e $rotated ] && grep -q client-certificate-data: $kubeconfig; then
+    sed -i -E "s#(client-(certificate|key))-data:.*#\1: $rotated#" $kubeconfig
+fi
 rm -rf --one-file-system /etc/seedbed $own /run/seedbed-deliver
 [ ! "$2" ] || ctr -n k8s.io images list -q 2>/dev/null | grep '^seedbed\.invalid/' | xargs -r ctr -n k8s.io images rm >/dev/null
