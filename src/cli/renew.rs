@@ -15,9 +15,10 @@ use crate::kube_ext::guarded::Guarded;
 use crate::objects::names;
 use crate::runtime::clock::Clock;
 
-/// Renew certificates now, without a restart.
+/// Renew certificates now, while the cluster serves.
 ///
-/// Agents (spec.agent) bring them to one machine after another. Uses the current kubeconfig. docs/certificates.md says which
+/// Agents (spec.agent) bring them to one machine after another. With profile Kubeadm, a rollout then restarts the controller
+/// manager and the scheduler. Uses the current kubeconfig. docs/certificates.md says which
 /// certificates are renewed, and when without this command.
 #[derive(Args)]
 pub(super) struct Renew {
@@ -54,6 +55,7 @@ pub(super) async fn renew(args: Renew, out: &mut impl Write) -> Result<(), Box<d
     writeln!(
         out,
         "{kind} {namespace}/{name}: its machines get new certificates, one after another.\n\
+         seedbed plan {name} -n {namespace} says whether anything has to restart, or awaits your approval.\n\
          certificatesExpire in status.machines says when each one uses them: \
          kubectl -n {namespace} get {}s.seedbed.dev {name} -o yaml",
         kind.to_lowercase()

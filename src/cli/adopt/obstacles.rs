@@ -99,7 +99,10 @@ pub(super) fn of_machines(machines: &[Found]) -> Result<()> {
             .extend(obstacle.map(|text| format!("{}: {text}", found.name)));
     }
     let count = machines.iter().filter(|found| found.serves()).count();
-    if findings.obstacles.is_empty() && ![1, 3, 5, 7].contains(&count) {
+    if findings.obstacles.is_empty() && count == 0 {
+        let text = "has none of these machines, which are workers; give one of its machines as HOST";
+        findings.obstacle("the control plane", text.to_owned());
+    } else if findings.obstacles.is_empty() && ![1, 3, 5, 7].contains(&count) {
         let text = format!(
             "has {count} machines here, and needs 1, 3, 5 or 7; give all of them as HOST, or join or reset one with kubeadm"
         );

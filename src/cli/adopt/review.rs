@@ -281,7 +281,7 @@ impl Compared<'_> {
                 let fix = match path {
                     DROP_IN => "move your settings into a drop-in with another name",
                     _ => {
-                        "make the machine like the others, or edit the manifest until seedbed render writes the same"
+                        "compare it with what seedbed render -f FILE -o DIR writes, and edit the manifest or the machine"
                     }
                 };
                 let text = format!(

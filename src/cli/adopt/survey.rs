@@ -65,6 +65,11 @@ impl Survey {
         };
         if let Some(nodes) = nodes {
             obstacles::of_nodes(&nodes)?;
+            let is_node = |name: &&String| nodes.iter().any(|node| node.name_any() == **name);
+            if let Some(name) = args.without.iter().find(|name| !is_node(name)) {
+                let name = crate::domain::show(name);
+                return Err(format!("--without: {name} is no Node; see kubectl get nodes").into());
+            }
             let first = args.hosts.first().and_then(|host| host.rsplit_once('@'));
             let user = args.ssh_user.as_deref().or(first.map(|(user, _)| user));
             let user = user.map_or_else(String::new, |user| format!("{user}@"));
