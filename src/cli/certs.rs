@@ -8,7 +8,9 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::ListParams;
 use kube::{Api, Client, Resource, ResourceExt};
+use serde_json::{Value, json};
 
+use super::output::{Answer, Output, Text, Title};
 use super::seed::{self, Owner};
 use crate::crd::{MachineStatus, NodePool, ServedCertificate};
 use crate::kube_ext::guarded::Guarded;
@@ -33,6 +35,9 @@ pub(super) struct Certs {
     /// Namespace. Default: the current context's.
     #[arg(short, long)]
     namespace: Option<String>,
+
+    #[command(flatten)]
+    output: Output,
 }
 
 /// Prints the certificates, the first to expire first.
@@ -40,7 +45,7 @@ pub(super) async fn certs(args: Certs, out: &mut impl Write) -> Result<(), Box<d
     let (client, namespace) = seed::connect(args.namespace).await?;
     let name = &args.name;
     let found = seed::required_owner(&client, &namespace, name).await?;
-    let text = match found {
+    let answer = match found {
         Owner::ControlPlane(object) => {
             let status = object.status.as_ref();
             let adopted = status.and_then(|status| Some(&status.certificates.as_ref()?.adopted));
@@ -53,7 +58,7 @@ pub(super) async fn certs(args: Certs, out: &mut impl Write) -> Result<(), Box<d
             let rows = object.status.iter().flat_map(|status| &status.machines);
             let machines = rows.flat_map(served);
             let machines = machines.chain(pools.iter().flat_map(served_by_workers));
-            text("ControlPlane", &*object, machines.collect(), &secrets)
+            answer(&Title::of(&*object), machines.collect(), &secrets)
         }
         Owner::EtcdCluster(object) => {
             let adopted = object.status.iter().flat_map(|status| &status.adopted);
@@ -62,11 +67,10 @@ pub(super) async fn certs(args: Certs, out: &mut impl Write) -> Result<(), Box<d
             secrets.extend(brought(&client, &namespace, own).await?);
             let machines = object.status.iter().flat_map(|status| &status.machines);
             let machines = machines.flat_map(served);
-            text("EtcdCluster", &*object, machines.collect(), &secrets)
+            answer(&Title::of(&*object), machines.collect(), &secrets)
         }
     };
-    out.write_all(super::printable(&text).as_bytes())?;
-    Ok(())
+    args.output.print(&answer, out).map(drop)
 }
 
 /// The Secrets with certificates that Seedbed has created for an object.
@@ -160,29 +164,23 @@ fn by_name(machine: &str, served: &[ServedCertificate]) -> Vec<Served> {
     served.collect()
 }
 
-/// The whole text.
-fn text(
-    kind: &str,
-    object: &impl ResourceExt,
-    mut served: Vec<Served>,
-    secrets: &[Secret],
-) -> String {
+fn answer(title: &Title, mut served: Vec<Served>, secrets: &[Secret]) -> Answer {
     // Unknown times come last.
     served.sort_by_key(|(expires, _)| expires.unwrap_or(Timestamp::MAX));
-    let served = served.into_iter().map(|(expires, name)| {
-        let expires = expires.map_or_else(|| "not known".to_owned(), |at| at.to_string());
-        (name, expires)
-    });
     let mut stored: Vec<(Timestamp, String)> = secrets.iter().flat_map(expiries).collect();
     stored.sort();
     let stored = stored.into_iter();
-    let stored = stored.map(|(expires, name)| (name, expires.to_string()));
-    let (namespace, name) = (object.namespace().unwrap_or_default(), object.name_any());
-    format!(
-        "{kind} {namespace}/{name}\nCertificates that machines serve expire:\n{}Certificates in Secrets expire:\n{}",
-        table(&served.collect::<Vec<_>>()),
-        table(&stored.collect::<Vec<_>>())
-    )
+    let stored: Vec<Served> = stored.map(|(expires, name)| (Some(expires), name)).collect();
+    let mut text = Text::default();
+    text.push(&format!(
+        "{title}\nCertificates that machines serve expire:\n{}Certificates in Secrets expire:\n{}",
+        table(&served),
+        table(&stored)
+    ));
+    let row = |(expires, name): &Served| json!({"name": name, "expires": expires});
+    let rows = |rows: &[Served]| rows.iter().map(row).collect::<Value>();
+    let data = json!({"served": rows(&served), "stored": rows(&stored)});
+    Answer::new(text, title.with(data), 0)
 }
 
 /// When each certificate in a Secret expires, by `<Secret>/<key>`.
@@ -198,19 +196,20 @@ fn expiries(secret: &Secret) -> Vec<(Timestamp, String)> {
     expiries.collect()
 }
 
-fn table(rows: &[(String, String)]) -> String {
-    let width = rows.iter().map(|(name, _)| name.len()).max();
+fn table(rows: &[Served]) -> String {
+    let width = rows.iter().map(|(_, name)| name.len()).max();
     let width = width.unwrap_or_default();
     let lines = rows.iter();
-    let lines = lines.map(|(name, expires)| format!("  {name:width$}  {expires}\n"));
+    let lines = lines.map(|(expires, name)| match expires {
+        Some(expires) => format!("  {name:width$}  {expires}\n"),
+        None => format!("  {name:width$}  not known\n"),
+    });
     lines.collect()
 }
 
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
-
-    use serde_json::json;
 
     use super::*;
     use crate::crd::{ControlPlane, KeyAlgorithm};
@@ -262,8 +261,11 @@ mod tests {
                         Certificates in Secrets expire:\n  \
                         prod-cp-1-certs/tls.crt  2027-01-11T00:00:00Z\n  \
                         prod-ca/tls.crt          2027-01-21T00:00:00Z\n";
-        let text = text("ControlPlane", &object, machines.collect(), &secrets);
-        assert_eq!(text, expected);
+        let answer = answer(&Title::of(&object), machines.collect(), &secrets);
+        assert_eq!(answer.text.written(false), expected);
+        let unknown = json!({"name": "cp-2", "expires": null});
+        assert_eq!(answer.data["served"][3], unknown);
+        assert_eq!(answer.data["stored"][0]["expires"], "2027-01-11T00:00:00Z");
     }
 
     /// It may expire long before the certificates that it has signed.

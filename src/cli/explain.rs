@@ -11,14 +11,16 @@ use std::sync::Arc;
 
 use clap::Args;
 use kube::ResourceExt;
+use serde_json::{Value, json};
 
+use super::output::{Answer, Output, Text, Title, Tone};
 use super::seed;
 use crate::controllers::etcd_cluster::operation_in_words;
 use crate::crd::{
     ControlPlane, Decision, EtcdCluster, Keyspace, MemberStatus, NOT_OBSERVED, NodePool,
     PendingOperation, RolloutStatus,
 };
-use crate::report::{Outcome, etcd_cluster, node_pool};
+use crate::report::{Outcome, Summary, etcd_cluster, node_pool};
 
 /// Explain what holds back changes of etcd's members and of workers.
 ///
@@ -38,6 +40,9 @@ pub(super) struct Explain {
     /// Namespace. Default: the current context's.
     #[arg(short, long)]
     namespace: Option<String>,
+
+    #[command(flatten)]
+    output: Output,
 }
 
 /// Prints the explanation. The exit code is the highest of all objects shown.
@@ -52,21 +57,88 @@ pub(super) async fn explain(
     let mut explained = Vec::new();
     for name in etcd_clusters(name, control_plane) {
         let cluster: Option<Arc<EtcdCluster>> = seed::find(&client, &namespace, name).await?;
-        explained.extend(cluster.map(|cluster| of_etcd_cluster(&cluster, control_plane)));
+        explained.extend(cluster.map(|cluster| Explained::etcd_cluster(&cluster, control_plane)));
     }
-    explained.extend(control_plane.and_then(of_unmanaged_etcd));
+    explained.extend(control_plane.and_then(Explained::unmanaged_etcd));
     let pool: Option<Arc<NodePool>> = seed::find(&client, &namespace, name).await?;
-    explained.extend(pool.map(|pool| (pool::text(&pool), node_pool::outcome(&pool))));
-    let (texts, outcomes): (Vec<String>, Vec<Outcome>) = explained.into_iter().unzip();
-    let Some(outcome) = outcomes.into_iter().max() else {
+    explained.extend(pool.as_deref().map(Explained::node_pool));
+    let Some(outcome) = explained.iter().map(|one| one.outcome).max() else {
         let why = match control_plane {
             None => seed::nothing(name, &namespace),
             Some(_) => format!("it has no EtcdCluster; see seedbed status {name} -n {namespace}"),
         };
         return Err(why.into());
     };
-    out.write_all(super::printable(&texts.join("\n")).as_bytes())?;
-    Ok(ExitCode::from(outcome.exit_code()))
+    let mut text = Text::default();
+    for (index, one) in explained.iter().enumerate() {
+        text.push(if index == 0 { "" } else { "\n" });
+        text.push_headed(Tone::of_exit_code(one.outcome.exit_code()), &one.text);
+    }
+    let items: Value = explained.into_iter().map(|one| one.data).collect();
+    let answer = Answer::new(text, json!({"items": items}), outcome.exit_code());
+    args.output.print(&answer, out)
+}
+
+/// One object, for people and for programs.
+pub(super) struct Explained {
+    pub text: String,
+    pub data: Value,
+    pub outcome: Outcome,
+    /// `None` for a ControlPlane, which `seedbed status` sums up.
+    pub summary: Option<Summary>,
+}
+
+impl Explained {
+    fn new(
+        title: &Title,
+        (text, outcome): (String, Outcome),
+        summary: Option<Summary>,
+        mut data: Value,
+    ) -> Self {
+        data["exitCode"] = json!(outcome.exit_code());
+        data["summary"] = json!(summary);
+        Self {
+            text,
+            data: title.with(data),
+            outcome,
+            summary,
+        }
+    }
+
+    pub(super) fn etcd_cluster(cluster: &EtcdCluster, user: Option<&ControlPlane>) -> Self {
+        let status = cluster.status.clone().unwrap_or_default();
+        let of_user = user.filter(|user| uses(user, cluster));
+        let data = json!({
+            "members": status.members,
+            "pendingOperation": status.pending_operation,
+            "membership": etcd_cluster::membership(cluster, &status),
+            "keyspaces": status.ledger.as_ref().map_or(&[][..], |ledger| &ledger.keyspaces),
+            "decisions": status.decisions,
+            "rollout": status.rollout,
+            "controlPlaneRollout": of_user.and_then(|user| user.status.as_ref()?.rollout.as_ref()),
+        });
+        let summary = Some(etcd_cluster::summary(cluster, &status));
+        Self::new(&Title::of(cluster), of_etcd_cluster(cluster, user), summary, data)
+    }
+
+    fn unmanaged_etcd(object: &ControlPlane) -> Option<Self> {
+        let rollout = object.status.as_ref().map(|status| &status.rollout);
+        let (told, data) = (of_unmanaged_etcd(object)?, json!({"rollout": rollout}));
+        Some(Self::new(&Title::of(object), told, None, data))
+    }
+
+    pub(super) fn node_pool(pool: &NodePool) -> Self {
+        let status = pool.status.clone().unwrap_or_default();
+        let data = json!({"workers": status.machines, "rollout": status.rollout});
+        let told = (pool::text(pool), node_pool::outcome(pool));
+        let summary = Some(node_pool::summary(pool, &status));
+        Self::new(&Title::of(pool), told, summary, data)
+    }
+}
+
+fn uses(control_plane: &ControlPlane, cluster: &EtcdCluster) -> bool {
+    let own = control_plane.name_any();
+    control_plane.spec.etcd_cluster(&own) == Some(&cluster.name_any())
 }
 
 /// Names of the EtcdClusters that `name` may mean: the one that the ControlPlane of this name uses, and the one with this
@@ -82,8 +154,7 @@ fn of_etcd_cluster(
     cluster: &EtcdCluster,
     control_plane: Option<&ControlPlane>,
 ) -> (String, Outcome) {
-    let name = cluster.name_any();
-    let user = control_plane.filter(|one| one.spec.etcd_cluster(&one.name_any()) == Some(&name));
+    let user = control_plane.filter(|one| uses(one, cluster));
     let own = cluster.status.as_ref().and_then(|one| one.rollout.as_ref());
     let (of_user, outcome) = rollout_of("Rollout of the ControlPlane", user);
     let text = text(cluster) + &rollout("Rollout", own) + &of_user;
@@ -215,8 +286,6 @@ fn decision(decision: &Decision) -> String {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
     use crate::crd::RolloutPhase;
     use crate::minimal;

@@ -4,10 +4,13 @@
 //! is a variant of `Command` and a file here.
 
 use std::error::Error;
+use std::ffi::OsString;
 use std::io::{self, Write};
+use std::path::Path;
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use kube::client::AuthError;
 
 use crate::kube_ext::call::{self, with_causes};
 use crate::runtime::settings::Settings;
@@ -17,7 +20,9 @@ pub mod adopt;
 mod agent;
 mod backup;
 mod certs;
+mod completion;
 mod crds;
+mod dashboard;
 mod deliver;
 mod diff;
 mod explain;
@@ -31,10 +36,12 @@ mod machines;
 pub(crate) mod manifest;
 mod move_cluster;
 mod objects;
+mod output;
 mod plan;
 mod reboot;
 mod render;
 mod renew;
+mod report;
 mod reset;
 mod restore;
 mod seed;
@@ -48,6 +55,9 @@ mod warnings;
 pub struct Cli {
     #[command(subcommand)]
     command: Command,
+
+    #[command(flatten)]
+    seed: seed::Choice,
 }
 
 #[derive(Subcommand)]
@@ -59,6 +69,7 @@ enum Command {
     Reset(reset::Reset),
     Kubeconfig(kubeconfig::Kubeconfig),
     Status(status::Status),
+    Dashboard(dashboard::Dashboard),
     Plan(plan::Plan),
     Explain(explain::Explain),
     Diff(diff::Diff),
@@ -71,6 +82,8 @@ enum Command {
     Import(import::Import),
     Render(render::Render),
     JoinCommand(join_command::JoinCommand),
+    Report(report::Report),
+    Completion(completion::Completion),
     /// Print the CustomResourceDefinitions, for kubectl apply.
     Crds,
     /// Run the operator with the current kubeconfig, or as a pod.
@@ -91,7 +104,7 @@ enum Command {
 
 /// Parses the command line and runs the command.
 pub fn run() -> ExitCode {
-    let command = Cli::parse().command;
+    let Cli { command, seed } = parse(std::env::args_os().collect());
     let failure = match command {
         // Their exit code 1 has another meaning.
         Command::Diff(_) | Command::Status(_) | Command::Explain(_) | Command::Plan(_) => {
@@ -99,7 +112,8 @@ pub fn run() -> ExitCode {
         }
         _ => ExitCode::FAILURE,
     };
-    let done = carry_out(command);
+    let chosen = seed.apply().map_err(Into::into);
+    let done = chosen.and_then(|()| carry_out(command));
     match done {
         Ok(code) => code,
         // The reader, such as `head`, has seen enough.
@@ -115,6 +129,35 @@ pub fn run() -> ExitCode {
             }
             failure
         }
+    }
+}
+
+fn parse(mut words: Vec<OsString>) -> Cli {
+    let mut cli = Cli::command();
+    let program = words.first().map(Path::new).and_then(Path::file_name);
+    if program.is_some_and(|name| name == "kubectl-seedbed") {
+        cli = cli.bin_name("kubectl seedbed");
+    }
+    move_flags_behind_the_command(&mut words);
+    let matches = cli.get_matches_from(words);
+    Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
+}
+
+/// kubectl takes `-n` and `-A` before the command, too. As global flags, they would be ignored by commands without a use for them.
+fn move_flags_behind_the_command(words: &mut [OsString]) {
+    let mut command = 1;
+    while let Some(word) = words.get(command).and_then(|word| word.to_str()) {
+        command += match word.split_once('=').map_or(word, |(flag, _)| flag) {
+            "-n" | "--namespace" | "--context" | "--kubeconfig" if !word.contains('=') => 2,
+            "--namespace" | "--context" | "--kubeconfig" | "-A" | "--all-namespaces" => 1,
+            short if short.starts_with("-n") => 1,
+            _ => break,
+        };
+    }
+    let end = words.iter().position(|word| word == "--");
+    let end = end.unwrap_or(words.len());
+    if command < end {
+        words[1..end].rotate_left(command - 1);
     }
 }
 
@@ -138,6 +181,9 @@ fn carry_out(command: Command) -> Result<ExitCode, Box<dyn Error>> {
         Command::RestoreEtcd(settings) => agent::restore_etcd(&settings)?,
         Command::VirtualIp(machine) => agent::virtual_ip(&machine)?,
         Command::Crds => crds::print()?,
+        Command::Completion(args) => completion::completion(&args, Cli::command(), out)?,
+        Command::Dashboard(args) => block_on(dashboard::dashboard(args, out))?,
+        Command::Report(args) => block_on(report::report(args, out))?,
         Command::Import(args) => import::import(&args, out, notes)?,
         Command::Render(args) => render::render(&args, out)?,
         Command::JoinCommand(args) => block_on(join_command::join_command(args, out, notes))?,
@@ -193,6 +239,21 @@ fn reason(error: &kube::Error) -> String {
              seedbed crds | kubectl apply -f -"
                 .to_owned()
         }
+        kube::Error::Api(status) if status.code == 401 => {
+            "the API server rejects the kubeconfig's credentials, which may have expired; log in again, \
+             or get a new kubeconfig"
+                .to_owned()
+        }
+        kube::Error::Api(status) if status.code == 403 && status.message.contains(" cannot ") => {
+            let refusal = &status.message;
+            format!("{refusal}; ask for a role that allows it, or choose another --namespace or --context")
+        }
+        kube::Error::Service(cause) if cause.is::<seed::Unreachable>() => cause.to_string(),
+        // kube's message has the plugin's environment and output, and either may hold a token.
+        kube::Error::Auth(AuthError::AuthExecRun { out, .. }) => format!(
+            "the kubeconfig's credential plugin has failed ({}); log in again",
+            out.status
+        ),
         other => call::reason(other),
     }
 }
@@ -214,6 +275,23 @@ mod tests {
             let text = command.render_long_help().to_string();
             let longest = text.lines().max_by_key(|line| line.len()).unwrap();
             assert!(longest.len() <= 80, "{longest}");
+        }
+    }
+
+    #[test]
+    fn the_namespace_may_come_before_the_command() {
+        for (typed, read) in [
+            ("-n a backup now prod", "backup now prod -n a"),
+            ("--context=b -na -A status", "status --context=b -na -A"),
+            ("--namespace a plan -- prod", "plan --namespace a -- prod"),
+            ("status -n a", "status -n a"),
+            ("--version", "--version"),
+            ("-n", "-n"),
+        ] {
+            let words = ["seedbed"].into_iter().chain(typed.split(' '));
+            let mut words: Vec<_> = words.map(Into::into).collect();
+            super::move_flags_behind_the_command(&mut words);
+            assert_eq!(words[1..], read.split(' ').collect::<Vec<_>>());
         }
     }
 

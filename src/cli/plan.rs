@@ -18,10 +18,13 @@ use std::sync::Arc;
 
 use clap::Args;
 use kube::ResourceExt;
+use serde_json::{Value, json};
 
 use self::applied::applied;
 use self::serving::resolved;
-use self::text::{NO_WAY_BACK, View, exit_code, text};
+use self::text::{NO_WAY_BACK, exit_code, text};
+pub(super) use self::text::{Progress, Rollout, View};
+use super::output::{Answer, Output, Text, Tone};
 use super::seed::{self, Owner};
 use super::{diff, manifest};
 use crate::crd::NodePool;
@@ -57,33 +60,52 @@ pub(super) struct Plan {
     /// Namespace. Default: the current context's.
     #[arg(short, long)]
     namespace: Option<String>,
+
+    /// Keep running, and show each change and the rollout's progress.
+    #[arg(short, long, conflicts_with = "files")]
+    watch: bool,
+
+    #[command(flatten)]
+    output: Output,
 }
 
 /// Prints the plan. The exit code is the highest of all objects shown.
 pub(super) async fn plan(args: Plan, out: &mut impl Write) -> Result<ExitCode, Box<dyn Error>> {
     if !args.files.is_empty() {
-        return of_manifest(&args, out).await;
+        return args.output.print(&of_manifest(&args).await?, out);
     }
     let (client, namespace) = seed::connect(args.namespace).await?;
     let name = &args.name;
-    let owner = seed::owner_of_machines(&client, &namespace, name).await?;
-    let pool: Option<Arc<NodePool>> = seed::find(&client, &namespace, name).await?;
-    let owner = owner.map(|owner| match owner {
-        Owner::ControlPlane(object) => View::from(&*object),
-        Owner::EtcdCluster(object) => View::from(&*object),
-    });
-    let views = owner.into_iter().chain(pool.as_deref().map(View::from));
-    let views: Vec<View> = views.collect();
-    let Some(code) = views.iter().map(exit_code).max() else {
-        return Err(seed::nothing(name, &namespace).into());
+    let read = async || {
+        let owner = seed::owner_of_machines(&client, &namespace, name).await?;
+        let pool: Option<Arc<NodePool>> = seed::find(&client, &namespace, name).await?;
+        let owner = owner.map(|owner| match owner {
+            Owner::ControlPlane(object) => View::from(&*object),
+            Owner::EtcdCluster(object) => View::from(&*object),
+        });
+        let views = owner.into_iter().chain(pool.as_deref().map(View::from));
+        let answer = answer(&views.collect::<Vec<_>>());
+        Ok(answer.ok_or_else(|| seed::nothing(name, &namespace))?)
     };
-    let text: String = views.iter().map(text).collect();
-    out.write_all(super::printable(&text).as_bytes())?;
-    Ok(ExitCode::from(code))
+    args.output.show(args.watch, read, out).await
 }
 
-/// Prints how a manifest would change running machines.
-async fn of_manifest(args: &Plan, out: &mut impl Write) -> Result<ExitCode, Box<dyn Error>> {
+/// `None` without any object.
+fn answer(views: &[View]) -> Option<Answer> {
+    let mut all = Text::default();
+    for view in views {
+        all.push_headed(Tone::of_exit_code(exit_code(view)), &text(view));
+    }
+    Some(Answer {
+        code: views.iter().map(exit_code).max()?,
+        text: all,
+        data: json!({"items": views.iter().map(View::data).collect::<Value>()}),
+        progress: views.iter().map(View::progress_line).collect(),
+    })
+}
+
+/// How a manifest would change running machines.
+async fn of_manifest(args: &Plan) -> Result<Answer, Box<dyn Error>> {
     let mut new = manifest::read(&args.files)?;
     let old = diff::seed::read(&mut new, args.namespace.clone()).await?;
     let (name, now) = (&args.name, Clock::system().now());
@@ -102,14 +124,14 @@ async fn of_manifest(args: &Plan, out: &mut impl Write) -> Result<ExitCode, Box<
     if let Some(object) = pools.find(|object| object.name_any() == *name) {
         views.push(applied(object, &old, &new, now)?);
     }
-    let Some(code) = views.iter().map(exit_code).max() else {
+    let Some(mut answer) = answer(&views) else {
         let why =
             format!("the files have no ControlPlane {name:?}, nor an EtcdCluster or a NodePool");
         return Err(why.into());
     };
-    let text: String = views.iter().map(text).chain([later]).collect();
-    out.write_all(super::printable(&text).as_bytes())?;
-    Ok(ExitCode::from(code))
+    answer.text.push(&later);
+    answer.data["upgrade"] = json!(later.trim_end());
+    Ok(answer)
 }
 
 /// A change that the API server refuses has no plan.

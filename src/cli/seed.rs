@@ -2,14 +2,17 @@
 
 use std::error::Error;
 use std::fmt::Debug;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use clap::Args;
 use k8s_openapi::NamespaceResourceScope;
-use kube::config::InferConfigError;
+use kube::config::{InferConfigError, Kubeconfig, KubeconfigError};
 use kube::{Api, Client, Resource};
 use serde::de::DeserializeOwned;
 
 use crate::crd::{ControlPlane, EtcdCluster};
+use crate::domain::show;
 use crate::kube_ext::guarded::Guarded;
 use crate::kube_ext::{client, kubeconfig};
 use crate::runtime::metrics::Metrics;
@@ -21,17 +24,147 @@ const ELSEWHERE: &str = "give --namespace to look in another one";
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ConnectError {
     #[error("cannot tell which cluster to ask: {0}; set KUBECONFIG")]
-    Config(#[from] InferConfigError),
+    Config(String),
     #[error("cannot set up a client for the API server: {0}")]
-    Client(#[from] kube::Error),
+    Client(String),
+}
+
+impl From<InferConfigError> for ConnectError {
+    /// kube's own message is about pods first, and may quote a key.
+    fn from(error: InferConfigError) -> Self {
+        let why = load(None, None).err();
+        Self::Config(why.unwrap_or_else(|| error.to_string()))
+    }
+}
+
+// No doc comment: clap would take it for the help of the program.
+#[derive(Args)]
+#[command(next_help_heading = "Choosing the seed")]
+pub(super) struct Choice {
+    /// Kubeconfig to use. Default: $KUBECONFIG, or else ~/.kube/config.
+    #[arg(long, global = true, value_name = "FILE")]
+    kubeconfig: Option<PathBuf>,
+
+    /// Context of the kubeconfig. Default: its current one.
+    #[arg(long, global = true, value_name = "NAME")]
+    context: Option<String>,
+}
+
+impl Choice {
+    /// A choice that cannot be used is an error: falling back would send the command to another cluster.
+    pub(super) fn apply(self) -> Result<(), String> {
+        if self.kubeconfig.is_some() || self.context.is_some() {
+            let config = load(self.kubeconfig.as_deref(), self.context);
+            let fix = |why| format!("{why}; give another --kubeconfig or --context");
+            kubeconfig::choose(config.map_err(fix)?);
+        }
+        Ok(())
+    }
+}
+
+fn load(file: Option<&Path>, context: Option<String>) -> Result<kube::Config, String> {
+    let read = file.map_or_else(Kubeconfig::read, Kubeconfig::read_from);
+    let mut read = read.map_err(|error| match error {
+        KubeconfigError::ReadConfig(why, file) => {
+            format!("cannot read the kubeconfig {}: {why}", file.display())
+        }
+        // The parser's error may quote a key.
+        KubeconfigError::Parse(_) => "the kubeconfig is malformed".to_owned(),
+        other => other.to_string(),
+    })?;
+    let known: Vec<String> = read.contexts.iter().map(|one| show(&one.name)).collect();
+    let known = match &known[..] {
+        [] => "it has no contexts".to_owned(),
+        known => format!("it has {}", known.join(", ")),
+    };
+    let name = context.or(read.current_context.take());
+    let name = name.ok_or_else(|| format!("the kubeconfig has no current context ({known})"))?;
+    let shown = show(&name);
+    if read.contexts.iter().all(|one| one.name != name) {
+        return Err(format!("the kubeconfig has no context {shown} ({known})"));
+    }
+    read.current_context = Some(name);
+    kubeconfig::config(&read).ok_or_else(|| {
+        format!("context {shown} has no cluster, or its server, CA or proxy cannot be read")
+    })
+}
+
+/// A request that got no answer. kube's errors do not say where it went, and users have two clusters.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "cannot reach the seed at {server}: {why}; check that it is up, or choose another with --context or --kubeconfig"
+)]
+pub(super) struct Unreachable {
+    server: String,
+    why: String,
+}
+
+impl Unreachable {
+    fn or_else(server: String, error: kube::Error) -> kube::Error {
+        if !matches!(error, kube::Error::Service(_) | kube::Error::HyperError(_)) {
+            return error;
+        }
+        let first: &dyn Error = &error;
+        let causes = std::iter::successors(Some(first), |error| (*error).source());
+        let why = causes.last().unwrap_or(first).to_string();
+        kube::Error::Service(Box::new(Self { server, why }))
+    }
+}
+
+/// Host and port of the seed's API server.
+pub(super) async fn server() -> Result<String, ConnectError> {
+    let url = kubeconfig::infer().await?.cluster_url;
+    let authority = url.authority().map_or("", |authority| authority.as_str());
+    // Without a user and password.
+    Ok(authority.rsplit('@').next().unwrap_or_default().to_owned())
 }
 
 /// A client, and the namespace to look in: the current context's unless one is given.
 pub(super) async fn connect(namespace: Option<String>) -> Result<(Client, String), ConnectError> {
     let config = kubeconfig::infer().await?;
     let namespace = namespace.unwrap_or_else(|| config.default_namespace.clone());
-    let client = client::unfenced(config, &Metrics::default())?;
-    Ok((client, namespace))
+    let client = client::unfenced(config, &Metrics::default());
+    let client = client.map_err(|error| ConnectError::Client(super::reason(&error)))?;
+    let server = server().await?;
+    let naming = tower::service_fn(move |request| {
+        let (client, server) = (client.clone(), server.clone());
+        async move {
+            let answer = client.send(request).await;
+            answer.map_err(|error| Unreachable::or_else(server, error))
+        }
+    });
+    Ok((Client::new(naming, &namespace), namespace))
+}
+
+/// The objects of a kind in one namespace, or in all.
+pub(super) fn api<K>(client: &Client, namespace: Option<&str>) -> Api<K>
+where
+    K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
+{
+    match namespace {
+        Some(namespace) => Api::namespaced(client.clone(), namespace),
+        None => Api::all(client.clone()),
+    }
+}
+
+// No doc comment: clap would take it for the help of the command.
+#[derive(Args)]
+pub(super) struct Scope {
+    /// Namespace. Default: the current context's.
+    #[arg(short, long)]
+    namespace: Option<String>,
+
+    /// All namespaces, whatever --namespace says.
+    #[arg(short = 'A', long)]
+    all_namespaces: bool,
+}
+
+impl Scope {
+    /// A client, and the namespace to look in. `None`: all of them.
+    pub(super) async fn connect(self) -> Result<(Client, Option<String>), ConnectError> {
+        let (client, namespace) = connect(self.namespace).await?;
+        Ok((client, (!self.all_namespaces).then_some(namespace)))
+    }
 }
 
 /// The object that control-plane or etcd machines belong to.

@@ -1,12 +1,15 @@
 //! `seedbed status`: the state of a control plane, what happens next and what a person has to do.
 //!
-//! This file reads objects, `crate::report` decides what they mean, and `render` lays that out.
+//! This file reads objects, `crate::report` decides what they mean, and `overview` adds rollouts, backups and workers.
+//! `render` and `table` lay that out for terminals, and the dashboard for browsers.
 
-mod render;
+pub(super) mod overview;
+pub(super) mod render;
+mod table;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
-use std::io::Write;
+use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
 
 use clap::Args;
@@ -14,9 +17,15 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::api::ListParams;
 use kube::core::PartialObjectMeta;
 use kube::{Api, Client, ResourceExt};
+use serde_json::json;
 
-use super::seed;
-use crate::crd::{ControlPlane, EtcdCluster};
+use self::overview::{Cluster, Fleet};
+use super::explain::Explained;
+use super::output::{Answer, Output, Text, Tone};
+use super::{plan, seed};
+use crate::conditions::READY;
+use crate::crd::{ControlPlane, EtcdCluster, NodePool};
+use crate::kube_ext::owner;
 use crate::kube_ext::guarded::Guarded;
 use crate::objects::{kept, names};
 use crate::report::Outcome;
@@ -28,29 +37,33 @@ pub use render::{headline, render};
 
 /// Show the state of control planes, what happens next and what you have to do.
 ///
-/// Uses the current kubeconfig. With NAME, prints a tree of the control plane, its etcd members, machines
-/// and Secrets, with details of everything unusual. Without NAME, prints one line per control plane.
+/// With NAME, prints a tree of the control plane, its etcd members, machines and Secrets, with details of everything
+/// unusual. Without NAME, lists the fleet: on a terminal as a table, with those that need you on top, and otherwise as one
+/// line per control plane.
 ///
 /// Exit code: 0 when everything is ready; 1 while Seedbed is working or waits for machines; 2 when a person
 /// has to act (a wrong spec, a rollout that has failed or waits for you, paused, etcd has lost quorum), when
 /// there is no control plane, or when it cannot be read.
 #[derive(Args)]
 pub(super) struct Status {
-    /// Name of a ControlPlane.
+    /// Name of a ControlPlane, or else of a NodePool or an EtcdCluster.
+    #[arg(conflicts_with = "all_namespaces")]
     name: Option<String>,
 
-    /// Namespace. Default: the current context's.
-    #[arg(short, long)]
-    namespace: Option<String>,
+    #[command(flatten)]
+    scope: seed::Scope,
 
-    /// All namespaces.
-    #[arg(short = 'A', long, conflicts_with_all = ["name", "namespace"])]
-    all_namespaces: bool,
+    /// Keep running, and show each change and the progress of rollouts.
+    #[arg(short, long)]
+    watch: bool,
+
+    #[command(flatten)]
+    output: Output,
 }
 
 /// Why there is nothing to show.
 #[derive(Debug, thiserror::Error)]
-enum StatusError {
+pub(super) enum StatusError {
     #[error("cannot read {what}: {why}")]
     Read { what: String, why: String },
     #[error("there is no ControlPlane {name:?} in namespace {namespace:?}; {fix}")]
@@ -71,50 +84,149 @@ enum StatusError {
         namespace: String,
         copies: Vec<String>,
     },
-    #[error("there are no ControlPlanes in {0}")]
-    None(String),
 }
 
 const ANYWHERE: &str = "`seedbed status -A` lists those of every namespace";
 
 /// Prints the state of one control plane or of several. The exit code is that of the worst one.
 pub(super) async fn status(args: Status, out: &mut impl Write) -> Result<ExitCode, Box<dyn Error>> {
-    let (client, namespace) = seed::connect(args.namespace).await?;
-    let clock = Clock::system();
-    let reader = Reader { client, clock };
-    let Some(name) = &args.name else {
-        let namespace = (!args.all_namespaces).then_some(namespace);
-        let (views, unreadable) = reader.all(namespace.as_deref()).await?;
-        for view in &views {
-            writeln!(out, "{}", super::printable(&headline(view)))?;
+    let (client, namespace) = args.scope.connect().await?;
+    let (reader, namespace) = (Reader::new(client), namespace.as_deref());
+    let is_final_text = !args.watch && args.output.is_text();
+    let read = async || match args.name.as_deref().zip(namespace) {
+        Some((name, namespace)) => named(&reader, name, namespace).await,
+        None => {
+            let fleet = reader.fleet(namespace).await?;
+            match fleet.is_empty() && is_final_text {
+                true => Err(nothing_in(namespace).into()),
+                false => Ok(listed(&fleet, namespace)),
+            }
         }
-        for error in &unreadable {
-            writeln!(out, "{}", super::printable(&error.to_string()))?;
-        }
-        let stalled = (!unreadable.is_empty()).then_some(Outcome::ActionNeeded.exit_code());
-        let worst = views.iter().map(|view| verdict(view).exit_code());
-        let worst = worst.chain(stalled).max();
-        return Ok(ExitCode::from(worst.unwrap_or_default()));
     };
-    let view = reader.one(name, &namespace).await?;
-    out.write_all(super::printable(&render(&view)).as_bytes())?;
-    Ok(ExitCode::from(verdict(&view).exit_code()))
+    args.output.show(args.watch, read, out).await
 }
 
-struct Reader {
+pub(super) fn nothing_in(namespace: Option<&str>) -> String {
+    match namespace {
+        Some(namespace) => format!("there are no ControlPlanes in namespace {namespace:?}; {ANYWHERE}"),
+        None => "there are no ControlPlanes in any namespace; check that --context names the seed".to_owned(),
+    }
+}
+
+fn listed(fleet: &Fleet, namespace: Option<&str>) -> Answer {
+    let overviews = fleet.overviews();
+    let mut text = Text::default();
+    if fleet.is_empty() {
+        text.push(&(nothing_in(namespace) + "\n"));
+    } else if io::stdout().is_terminal() {
+        text = table::table(&overviews);
+    } else {
+        for cluster in &fleet.clusters {
+            text.push(&(headline(&cluster.view) + "\n"));
+        }
+    }
+    for error in &fleet.unreadable {
+        text.push_headed(Tone::Critical, &format!("{error}\n"));
+    }
+    let worst = overviews.iter().map(|one| one.exit_code).max();
+    let worst = worst.filter(|_| fleet.unreadable.is_empty());
+    let data = json!({"items": overviews, "unreadable": fleet.unreadable});
+    let mut answer = Answer::new(text, data, worst.unwrap_or(Outcome::ActionNeeded.exit_code()));
+    if !io::stdout().is_terminal() {
+        answer.progress = fleet.clusters.iter().map(Cluster::progress_lines).collect();
+    }
+    answer
+}
+
+async fn named(reader: &Reader, name: &str, namespace: &str) -> Result<Answer, Box<dyn Error>> {
+    let mut cluster = match reader.one(name, namespace).await? {
+        Some(cluster) => cluster,
+        None => match reader.absent(name.to_owned(), namespace.to_owned()).await {
+            deleted @ StatusError::Deleted { .. } => return Err(deleted.into()),
+            absent => return Ok(of_another_kind(&reader.client, name, namespace).await?.ok_or(absent)?),
+        },
+    };
+    cluster.view.secrets = reader.secrets(&cluster.view.control_plane, namespace).await;
+    let (overview, whole) = (cluster.overview(), render(&cluster.view));
+    let state = format!("{} is {}.", cluster.view.name(), overview.report.summary.is);
+    let mut text = Text::default();
+    text.push_toned(overview.health, &state);
+    text.push(whole.strip_prefix(&state).unwrap_or(&whole));
+    let pools = overview.node_pools.iter().flatten();
+    for pool in pools.filter(|pool| pool.health.needs_a_person()) {
+        let (name, state) = (&pool.name, &pool.summary.is);
+        let line = format!("NodePool {name} needs attention ({state}); see seedbed status {name} -n {namespace}\n");
+        text.push("\n");
+        text.push_headed(pool.health, &line);
+    }
+    Ok(Answer {
+        text,
+        code: overview.exit_code,
+        data: json!(overview),
+        progress: cluster.progress_lines(),
+    })
+}
+
+/// A NodePool, or an EtcdCluster on machines of its own.
+async fn of_another_kind(
+    client: &Client,
+    name: &str,
+    namespace: &str,
+) -> Result<Option<Answer>, Box<dyn Error>> {
+    let (explained, plan, conditions) = match seed::find::<NodePool>(client, namespace, name).await? {
+        Some(pool) => {
+            let conditions = pool.status.as_ref().map(|status| status.conditions.clone());
+            (Explained::node_pool(&pool), plan::View::from(&*pool), conditions)
+        }
+        None => {
+            let found = seed::find::<EtcdCluster>(client, namespace, name).await?;
+            let Some(etcd) = found.filter(|found| owner::controller_of(&found.metadata).is_none()) else {
+                return Ok(None);
+            };
+            let conditions = etcd.status.as_ref().map(|status| status.conditions.clone());
+            (Explained::etcd_cluster(&etcd, None), plan::View::from(&*etcd), conditions)
+        }
+    };
+    let (code, mut text) = (explained.outcome.exit_code(), Text::default());
+    let (head, details) = explained.text.split_once('\n').unwrap_or_default();
+    text.push_toned(Tone::of_exit_code(code), &format!("{head}."));
+    if let Some(Verdict { next, act, .. }) = &explained.summary {
+        text.push(&format!(" Next: {next}. Action needed: {act}.\n"));
+    }
+    let mut conditions = conditions.iter().flatten();
+    if let Some(ready) = conditions.find(|one| one.type_ == READY && one.status == "False") {
+        text.push(&format!("\nNot ready ({}): {}\n", ready.reason, ready.message));
+    }
+    text.push(details);
+    Ok(Some(Answer {
+        text,
+        code,
+        data: explained.data,
+        progress: plan.progress_line(),
+    }))
+}
+
+/// Reads control planes with their etcd and workers, and no Secret unless it is asked to.
+#[derive(Clone)]
+pub(super) struct Reader {
     client: Client,
     clock: Clock,
 }
 
 impl Reader {
-    async fn one(&self, name: &str, namespace: &str) -> Result<View, StatusError> {
+    pub(super) fn new(client: Client) -> Self {
+        let clock = Clock::system();
+        Self { client, clock }
+    }
+
+    pub(super) async fn one(&self, name: &str, namespace: &str) -> Result<Option<Cluster>, StatusError> {
         let control_planes: Api<Guarded<ControlPlane>> =
             Api::namespaced(self.client.clone(), namespace);
         let etcd: Api<Guarded<EtcdCluster>> = Api::namespaced(self.client.clone(), namespace);
         let found = control_planes.get_opt(name).await;
         let found = found.map_err(read(format!("ControlPlane {namespace}/{name}")))?;
         let Some(found) = found else {
-            return Err(self.absent(name.to_owned(), namespace.to_owned()).await);
+            return Ok(None);
         };
         let control_plane = parsed(found)?;
         let etcd = match control_plane.spec.etcd_cluster(name) {
@@ -125,18 +237,13 @@ impl Reader {
                 found.map(readable).transpose()
             }
         };
-        let secrets = self.secrets(&control_plane, namespace).await;
-        Ok(View {
-            control_plane,
-            etcd,
-            secrets,
-            now: self.clock.now(),
-        })
+        let mut pools = self.pools(Some(namespace)).await;
+        Ok(Some(self.cluster(control_plane, etcd, &mut pools)))
     }
 
     /// What to say about a ControlPlane that does not exist. Who may not list Secrets learns nothing of copies.
     async fn absent(&self, name: String, namespace: String) -> StatusError {
-        let api: Api<Guarded<PartialObjectMeta<Secret>>> = self.api(Some(&namespace));
+        let api: Api<Guarded<PartialObjectMeta<Secret>>> = seed::api(&self.client, Some(&namespace));
         let params = ListParams::default().labels(&kept::selector::<ControlPlane>(&name));
         let listed = api.list(&params).await.into_iter().flatten();
         let copies = listed.filter(kept::is_sealed).map(|copy| copy.name_any());
@@ -182,17 +289,26 @@ impl Reader {
         Ok(found)
     }
 
-    /// The control planes of one namespace or of all, and errors for those that cannot be read, so
-    /// that they do not hide the others.
-    async fn all(
-        &self,
-        namespace: Option<&str>,
-    ) -> Result<(Vec<View>, Vec<StatusError>), StatusError> {
-        let control_planes: Api<Guarded<ControlPlane>> = self.api(namespace);
-        let etcd: Api<Guarded<EtcdCluster>> = self.api(namespace);
+    /// Fails as [`Self::fleet`] would, without reading it all.
+    pub(super) async fn check(&self, namespace: Option<&str>) -> Result<(), StatusError> {
+        let control_planes: Api<Guarded<ControlPlane>> = seed::api(&self.client, namespace);
+        let etcd: Api<Guarded<EtcdCluster>> = seed::api(&self.client, namespace);
+        let one = ListParams::default().limit(1);
+        control_planes.list(&one).await.map_err(read("the ControlPlanes"))?;
+        etcd.list(&one).await.map_err(read("the EtcdClusters"))?;
+        Ok(())
+    }
+
+    /// The control planes of one namespace or of all, with one request for each kind.
+    pub(super) async fn fleet(&self, namespace: Option<&str>) -> Result<Fleet, StatusError> {
+        let control_planes: Api<Guarded<ControlPlane>> = seed::api(&self.client, namespace);
+        let etcd: Api<Guarded<EtcdCluster>> = seed::api(&self.client, namespace);
         let params = ListParams::default();
-        let (control_planes, etcd) =
-            futures::join!(control_planes.list(&params), etcd.list(&params));
+        let (control_planes, etcd, pools) = futures::join!(
+            control_planes.list(&params),
+            etcd.list(&params),
+            self.pools(namespace)
+        );
         let control_planes = control_planes.map_err(read("the ControlPlanes"))?;
         let etcd = etcd.map_err(read("the EtcdClusters"))?;
         let named = |found: Guarded<EtcdCluster>| {
@@ -200,13 +316,12 @@ impl Reader {
             (key, readable(found))
         };
         let etcd: BTreeMap<_, _> = etcd.items.into_iter().map(named).collect();
-        let now = self.clock.now();
-        let (mut views, mut unreadable) = (Vec::new(), Vec::new());
+        let (mut fleet, mut pools) = (Fleet::default(), pools);
         for found in control_planes.items {
             let control_plane = match parsed(found) {
                 Ok(control_plane) => control_plane,
                 Err(error) => {
-                    unreadable.push(error);
+                    fleet.unreadable.push(error.to_string());
                     continue;
                 }
             };
@@ -217,32 +332,49 @@ impl Reader {
                 let key = (control_plane.namespace(), name.to_owned());
                 etcd.get(&key).cloned()
             });
-            views.push(View {
-                control_plane,
-                etcd: etcd.transpose(),
-                secrets: Ok(BTreeSet::new()),
-                now,
-            });
+            let cluster = self.cluster(control_plane, etcd.transpose(), &mut pools);
+            fleet.clusters.push(cluster);
         }
-        if views.is_empty() && unreadable.is_empty() {
-            let place = namespace.map_or("any namespace".to_owned(), |namespace| {
-                format!("namespace {namespace:?}; {ANYWHERE}")
-            });
-            return Err(StatusError::None(place));
-        }
-        Ok((views, unreadable))
+        Ok(fleet)
     }
 
-    fn api<K>(&self, namespace: Option<&str>) -> Api<K>
-    where
-        K: kube::Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()>,
-    {
-        match namespace {
-            Some(namespace) => Api::namespaced(self.client.clone(), namespace),
-            None => Api::all(self.client.clone()),
+    /// Those that can be read. Who may not list them still sees the control planes.
+    async fn pools(&self, namespace: Option<&str>) -> Pools {
+        let api: Api<Guarded<NodePool>> = seed::api(&self.client, namespace);
+        let listed = api.list(&ListParams::default()).await;
+        let listed = listed.map_err(|error| super::reason(&error))?;
+        let mut pools: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for pool in listed.into_iter().flat_map(Guarded::into_object) {
+            let key = (pool.namespace(), pool.spec.control_plane_ref.name.clone());
+            pools.entry(key).or_default().push(pool);
+        }
+        Ok(pools)
+    }
+
+    fn cluster(
+        &self,
+        control_plane: ControlPlane,
+        etcd: Result<Option<EtcdCluster>, String>,
+        pools: &mut Pools,
+    ) -> Cluster {
+        let key = (control_plane.namespace(), control_plane.name_any());
+        Cluster {
+            pools: match pools {
+                Ok(pools) => Ok(pools.remove(&key).unwrap_or_default()),
+                Err(why) => Err(why.clone()),
+            },
+            view: View {
+                control_plane,
+                etcd,
+                secrets: Err("not requested".to_owned()),
+                now: self.clock.now(),
+            },
         }
     }
 }
+
+/// NodePools by namespace and ControlPlane, or why they cannot be listed.
+type Pools = Result<BTreeMap<(Option<String>, String), Vec<NodePool>>, String>;
 
 /// The EtcdCluster, or why it cannot be read.
 fn readable(found: Guarded<EtcdCluster>) -> Result<EtcdCluster, String> {

@@ -5,7 +5,7 @@
 //! `proxy-url`, and fails for entries that Go skips, such as the empty one after a trailing comma.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::LazyLock;
+use std::sync::{LazyLock, OnceLock};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -18,8 +18,18 @@ use rustls::pki_types::pem::PemObject;
 
 use super::client::server_url;
 
-/// The configuration of the current kubeconfig, or else that of the pod.
+static CHOSEN: OnceLock<Config> = OnceLock::new();
+
+/// Makes this the answer of [`infer`]. Like `KUBECONFIG`, flags that choose a cluster hold for the whole process.
+pub(crate) fn choose(config: Config) {
+    CHOSEN.get_or_init(|| config);
+}
+
+/// The configuration that was chosen, or that of the current kubeconfig, or else that of the pod.
 pub(crate) async fn infer() -> Result<Config, InferConfigError> {
+    if let Some(chosen) = CHOSEN.get() {
+        return Ok(chosen.clone());
+    }
     match Kubeconfig::read().ok().as_ref().and_then(config) {
         Some(config) => Ok(config),
         // kube tries the pod's service account, and says what is wrong with both.

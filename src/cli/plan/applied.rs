@@ -11,7 +11,8 @@ use kube::ResourceExt;
 use super::noticed::{Served, noticed};
 use super::pool::{headline, machines};
 use super::prediction::{Prediction, Sides, once_installed, reboots, with_reports};
-use super::text::{Status, View, title};
+use super::text::{Status, View};
+use crate::cli::output::Title;
 use crate::cli::manifest::Manifest;
 use crate::cli::{diff, objects};
 use crate::crd::{NodePool, RolloutPhase, RolloutStrategy, WorkerRolloutStatus, WorkerStatus};
@@ -93,9 +94,11 @@ pub(super) fn applied(
         noticed: noticed(Served::NodePool(&object.spec), class, iter::empty()),
         messages: rollout.message.into_iter().collect(),
         is_up_to_date: !changes,
+        hash: plan.map(|plan| plan.hash.clone()),
+        progress: None,
     };
     Ok(View {
-        title: title("NodePool", object),
+        title: Title::of(object),
         status: Some(status),
     })
 }

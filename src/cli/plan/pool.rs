@@ -1,9 +1,11 @@
 //! What `seedbed plan` says about a NodePool. Pure.
 
+use std::collections::BTreeSet;
 use std::iter;
 
 use super::noticed::{Served, noticed};
-use super::text::{ON_BOOT, Status, View, phase_in_words, title, with_versions};
+use super::text::{ON_BOOT, Progress, Status, View, phase_in_words, with_versions};
+use crate::cli::output::Title;
 use crate::conditions::{UP_TO_DATE, is_true};
 use crate::crd::{
     NOT_OBSERVED, NodePool, NodePoolStatus, RolloutClass, RolloutPhase, WorkerPlan,
@@ -16,7 +18,7 @@ impl From<&NodePool> for View {
         let status = object.status.as_ref();
         let status = status.filter(|status| status.observed_generation != Some(NOT_OBSERVED));
         Self {
-            title: title("NodePool", object),
+            title: Title::of(object),
             status: status.map(|status| told(object, status)),
         }
     }
@@ -39,9 +41,26 @@ fn told(object: &NodePool, status: &NodePoolStatus) -> Status {
         noticed: noticed(Served::NodePool(&object.spec), class, iter::empty()),
         messages,
         is_up_to_date,
+        hash: plan.map(|plan| plan.hash.clone()),
+        progress: rollout.and_then(|rollout| counted(status, rollout)),
     };
     let seen = status.observed_generation;
     told.of_this_spec(&object.metadata, seen, &status.conditions)
+}
+
+/// A pool's plan only has the workers that are left.
+fn counted(status: &NodePoolStatus, rollout: &WorkerRolloutStatus) -> Option<Progress> {
+    let planned = rollout.plan.as_ref()?.machines.iter().map(|one| &one.name);
+    let changing = rollout.machines.iter().map(|one| &one.name);
+    let left = planned.chain(changing).collect::<BTreeSet<_>>().len();
+    // An open pool has no rows.
+    let nodes = usize::try_from(status.joined_replicas.unwrap_or(0)).unwrap_or(0);
+    let total = status.machines.len().max(nodes).max(left);
+    Some(Progress {
+        updated: total - left,
+        updating: rollout.machines.len(),
+        total,
+    })
 }
 
 /// What happens now, and how the version of kubelets changes, if it does. Without a phase, only a boot changes workers.

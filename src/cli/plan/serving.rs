@@ -12,7 +12,8 @@ use kube::ResourceExt;
 
 use super::noticed::{Served, noticed};
 use super::prediction::{Prediction, Sides, once_installed, reboots, with_reports};
-use super::text::{Machines, View, next_kubelet, phase_in_words, title};
+use super::text::{Machines, View, next_kubelet, phase_in_words};
+use crate::cli::output::Title;
 use crate::cli::manifest::Manifest;
 use crate::cli::{diff, objects};
 use crate::controllers::control_plane::plan::upgrade;
@@ -113,7 +114,7 @@ pub(super) fn control_plane(
         stages.push(stage);
         before = after;
     }
-    let title = title("ControlPlane", object);
+    let title = Title::of(object);
     Ok(view(title, Served::ControlPlane(&object.spec), &stages))
 }
 
@@ -173,7 +174,7 @@ pub(super) fn etcd_cluster(
     let predicted = predict(&sides, [&cluster.machines, &cluster.spares], &rows);
     let group = etcd_rollout::group_of(object, cluster, owner.machines(&predicted));
     let stage = owner.stage(group, &predicted, &rows);
-    let title = title("EtcdCluster", object);
+    let title = Title::of(object);
     Ok(view(title, Served::EtcdCluster(&object.spec), &[stage]))
 }
 
@@ -302,7 +303,7 @@ impl Stage {
 }
 
 /// Shows the first stage in which something restarts, and what clients notice during all stages.
-fn view(title: String, served: Served<'_>, stages: &[Stage]) -> View {
+fn view(title: Title, served: Served<'_>, stages: &[Stage]) -> View {
     let mut due = stages.iter().filter(|stage| stage.is_due);
     let shown = due.next().or(stages.first());
     let status = shown.map(|shown| {
@@ -312,6 +313,7 @@ fn view(title: String, served: Served<'_>, stages: &[Stage]) -> View {
             rollout: shown.rollout.as_ref(),
         };
         let mut status = machines.told(!shown.is_due && shown.reloaded.is_empty());
+        status.progress = None;
         let plans = stages
             .iter()
             .filter_map(|stage| stage.rollout.as_ref()?.plan.as_ref());

@@ -25,7 +25,7 @@ impl Status {
         let stops = conditions.find(|found| found.type_ == stopping && found.status == "True");
         if seen < metadata.generation {
             (self.phase, self.is_up_to_date) = (None, false);
-            self.headline = "the operator has yet to look at the changed spec".to_owned();
+            self.headline = "the changed spec is not reconciled yet".to_owned();
             self.messages.clear();
         } else if let Some(stops) = stops {
             self.phase = Some(RolloutPhase::Held);

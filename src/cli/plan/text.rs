@@ -1,8 +1,12 @@
 //! The text of `seedbed plan` about an object with machines. Pure.
 
-use kube::ResourceExt;
+use std::fmt;
+
+use serde::Serialize;
+use serde_json::{Value, json};
 
 use super::noticed::{Served, noticed};
+use crate::cli::output::Title;
 use crate::conditions::{UP_TO_DATE, is_true};
 use crate::crd::{
     ControlPlane, EtcdCluster, MachineStatus, NOT_OBSERVED, PlannedMachine, RolloutPhase,
@@ -19,10 +23,12 @@ pub(super) const ON_BOOT: &str = "machines change when they boot from their Secr
 pub(super) const NO_WAY_BACK: &str = "no way back: for etcd, once a member runs its next minor release; for Kubernetes, once \
                                       all machines run the next one";
 
+const UNSEEN: &str = "not reconciled yet";
+const CURRENT: &str = "up to date";
+
 /// An object with machines, as it is shown.
 pub struct View {
-    /// `ControlPlane clusters/prod`.
-    pub(super) title: String,
+    pub(super) title: Title,
     /// `None` if it was not reconciled yet.
     pub(super) status: Option<Status>,
 }
@@ -43,6 +49,87 @@ pub(super) struct Status {
     pub(super) messages: Vec<String>,
     /// Whether all machines run what is published for them.
     pub(super) is_up_to_date: bool,
+    /// What an approval names. `None` without a plan.
+    pub(super) hash: Option<String>,
+    /// `None` without a plan that is carried out.
+    pub(super) progress: Option<Progress>,
+}
+
+/// How far a rollout is, in machines. An upgrade through several minor releases counts each anew.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub struct Progress {
+    pub updated: usize,
+    pub updating: usize,
+    pub total: usize,
+}
+
+impl fmt::Display for Progress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} of {} machines updated", self.updated, self.total)
+    }
+}
+
+/// A rollout that has a plan, for overviews.
+#[derive(Serialize)]
+pub struct Rollout {
+    pub phase: RolloutPhase,
+    /// What happens now.
+    pub state: String,
+    pub progress: Progress,
+    /// Those that are not up to date, with what they get.
+    #[serde(skip)]
+    pub machines: Vec<(String, String)>,
+    pub messages: Vec<String>,
+}
+
+impl View {
+    pub fn rollout(&self) -> Option<Rollout> {
+        let status = self.status.as_ref()?;
+        let machines = status.machines.iter().cloned();
+        Some(Rollout {
+            phase: status.phase?,
+            progress: status.progress?,
+            state: status.headline.clone(),
+            machines: machines
+                .filter_map(|(name, state)| Some((name, state?)))
+                .collect(),
+            messages: status.messages.clone(),
+        })
+    }
+
+    /// A line with a bar; empty without a rollout.
+    pub fn progress_line(&self) -> String {
+        const WIDTH: usize = 24;
+        let Some(Rollout { progress, .. }) = self.rollout() else {
+            return String::new();
+        };
+        let cells = |machines: usize| (machines * WIDTH / progress.total.max(1)).min(WIDTH);
+        let (done, begun) = (progress.updated, progress.updated + progress.updating);
+        let bar = "#".repeat(cells(done)) + &">".repeat(cells(begun) - cells(done));
+        format!("[{bar:.<WIDTH$}] {}: {progress}
+", self.title)
+    }
+
+    /// The same as [`text`], for programs.
+    pub(super) fn data(&self) -> Value {
+        let Some(status) = &self.status else {
+            return self.title.with(json!({"exitCode": exit_code(self), "state": UNSEEN}));
+        };
+        let machine = |(name, state): &(String, Option<String>)| {
+            json!({"name": name, "state": state.as_deref().unwrap_or(CURRENT)})
+        };
+        self.title.with(json!({
+            "exitCode": exit_code(self),
+            "phase": status.phase,
+            "state": status.headline,
+            "hash": status.hash,
+            "progress": status.progress,
+            "releases": status.releases,
+            "machines": status.machines.iter().map(machine).collect::<Value>(),
+            "clientImpact": status.noticed.trim_end(),
+            "messages": status.messages,
+        }))
+    }
 }
 
 /// Machines of a ControlPlane, or of an EtcdCluster on machines of its own.
@@ -67,7 +154,7 @@ impl From<&ControlPlane> for View {
             told.of_this_spec(&object.metadata, seen, conditions)
         });
         Self {
-            title: title("ControlPlane", object),
+            title: Title::of(object),
             status,
         }
     }
@@ -91,15 +178,10 @@ impl From<&EtcdCluster> for View {
             told.of_this_spec(&object.metadata, seen, conditions)
         });
         Self {
-            title: title("EtcdCluster", object),
+            title: Title::of(object),
             status,
         }
     }
-}
-
-pub(super) fn title(kind: &str, object: &impl ResourceExt) -> String {
-    let namespace = object.namespace().unwrap_or_default();
-    format!("{kind} {namespace}/{}", object.name_any())
 }
 
 /// 0: up to date; 1: in progress, or waiting for a window, an approval or a boot; 2: held, or a
@@ -114,7 +196,7 @@ pub fn exit_code(view: &View) -> u8 {
 pub fn text(view: &View) -> String {
     let head = &view.title;
     let Some(status) = &view.status else {
-        return format!("{head}: not reconciled yet\n");
+        return format!("{head}: {UNSEEN}\n");
     };
     let mut text = format!("{head}: {}\n", status.headline);
     if !status.releases.is_empty() {
@@ -124,7 +206,7 @@ pub fn text(view: &View) -> String {
     let width = status.machines.iter().map(|(name, _)| name.len()).max();
     let width = width.unwrap_or_default();
     for (name, state) in &status.machines {
-        let state = state.as_deref().unwrap_or("up to date");
+        let state = state.as_deref().unwrap_or(CURRENT);
         text += &format!("  {name:width$}  {state}\n");
     }
     text += &status.noticed;
@@ -143,7 +225,7 @@ pub(super) fn phase_in_words(phase: RolloutPhase, is_in_place: bool) -> &'static
         RolloutPhase::Rolling if is_in_place => "one machine after another changes in place",
         RolloutPhase::Rolling => "one machine after another is reimaged",
         RolloutPhase::Held => "held",
-        RolloutPhase::Failed => "a machine has not taken its change, and no other one is touched",
+        RolloutPhase::Failed => "the update failed on a machine, and the rollout has stopped",
     }
 }
 
@@ -165,6 +247,20 @@ impl Machines<'_> {
             noticed: noticed(self.served, plan.and_then(|plan| plan.class), steps),
             messages: message.into_iter().collect(),
             is_up_to_date,
+            hash: plan.map(|plan| plan.hash.clone()),
+            progress: plan.map(|_| self.progress()),
+        }
+    }
+
+    fn progress(&self) -> Progress {
+        let serving = self.machines.iter().filter(|one| one.spare != Some(true));
+        let updated = serving.clone().filter(|one| state(one, self).is_none());
+        let changing = self.rollout.and_then(|rollout| rollout.machine.as_ref());
+        let updating = serving.clone().filter(|one| Some(&one.name) == changing);
+        Progress {
+            updated: updated.count(),
+            updating: updating.count(),
+            total: serving.count(),
         }
     }
 

@@ -1,11 +1,11 @@
 //! The text of `seedbed status`. Pure.
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 
-use crate::conditions::Conditions;
-use crate::controllers::backups::{in_words, set_condition};
+use super::overview::{Backups, span};
+use crate::controllers::backups::in_words;
 use crate::crd::{MachineConfigFormat, MachineStatus, MemberStatus};
 use crate::domain::NodeName;
 use crate::objects::ledger::is_restored;
@@ -91,28 +91,9 @@ fn control_plane(view: &View, report: &Report<'_>) -> Item {
     Item { text, below }
 }
 
-/// `None` if Seedbed does not manage its etcd, or cannot read the EtcdCluster that it shares.
 fn backups(view: &View) -> Option<Item> {
-    let object = &view.control_plane;
-    let (spec, row) = if object.spec.has_stacked_etcd() {
-        let status = object.status.as_ref();
-        (
-            &object.spec.backup,
-            status.and_then(|status| status.backup.as_ref()),
-        )
-    } else {
-        let etcd = view.etcd.as_ref().ok()?.as_ref()?;
-        (
-            &etcd.spec.backup,
-            etcd.status
-                .as_ref()
-                .and_then(|status| status.backup.as_ref()),
-        )
-    };
-    let mut conditions = Conditions::default();
-    // By this computer's clock, so that backups are overdue even if no operator runs.
-    set_condition(&mut conditions, spec.as_ref(), row, view.now);
-    let Some(said) = conditions.merged(&[], None, view.now).pop() else {
+    let Backups { status: row, condition: said } = Backups::of(view)?;
+    let Some(said) = said else {
         return Some(Item::leaf("Backups: none, as spec.backup is not set"));
     };
     let newest = row.and_then(|row| {
@@ -288,7 +269,7 @@ fn secrets(view: &View, report: &Report<'_>) -> Item {
 }
 
 /// Lists the Secrets of machines that have not booted yet.
-fn boot_commands(view: &View, unbooted: &[NodeName], out: &mut String) {
+pub fn boot_commands(view: &View, unbooted: &[NodeName], out: &mut String) {
     let Some(first) = unbooted.first() else {
         return;
     };
@@ -343,16 +324,4 @@ fn fetch(view: &View, secret: &str, file: &str) -> String {
     format!(
         "  kubectl -n {namespace} get secret {secret} -o jsonpath='{{.data.value}}' | base64 -d > {file}\n"
     )
-}
-
-/// How long from `earlier` to `later`, in its largest unit.
-fn span(later: Timestamp, earlier: Timestamp) -> String {
-    let span: SignedDuration = later.duration_since(earlier);
-    let seconds = span.as_secs().max(0);
-    match seconds {
-        0..120 => format!("{seconds} s"),
-        120..7_200 => format!("{} min", seconds / 60),
-        7_200..172_800 => format!("{} h", seconds / 3_600),
-        _ => format!("{} d", seconds / 86_400),
-    }
 }

@@ -237,7 +237,7 @@ fn somebody_has_to_reimage_a_machine_that_is_released() {
     let reimaging = verdict(&state.view());
     assert_eq!([&*reimaging.is, &*reimaging.act], ["reimaging cp-1", plan]);
     state.machine_down(3, "nothing listens at 198.18.0.13:6443");
-    assert_eq!(verdict(&state.view()).act, "look after cp-1 and cp-3");
+    assert_eq!(verdict(&state.view()).act, "check cp-1 and cp-3");
 }
 
 /// A month later, nothing would work any more.
@@ -295,7 +295,7 @@ fn a_lost_machine_whose_member_is_kept() {
     ]);
     state.not_ready("StepHeld", &format!("etcd: {why}"));
     let view = state.view();
-    assert_eq!(verdict(&view).act, "look after cp-3");
+    assert_eq!(verdict(&view).act, "check cp-3");
     assert!(render(&view).contains(why));
 }
 

@@ -114,7 +114,7 @@ impl View {
     }
 
     fn look_after(&self) -> Option<String> {
-        Some(format!("look after {}", joined(self.unhealthy())?))
+        Some(format!("check {}", joined(self.unhealthy())?))
     }
 
     fn boot(&self) -> Option<String> {

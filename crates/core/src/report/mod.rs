@@ -275,7 +275,7 @@ fn general<K: Resource<DynamicType = ()>>(
             };
             let act = format!("{first}, or else run: seedbed restore {name} -n {namespace}");
             let next = "nothing, Seedbed changes nothing without a quorum";
-            phase.says("without etcd's quorum", next, &act)
+            phase.says("down: etcd has lost quorum", next, &act)
         }
         Phase::DatabaseFull => phase.says(
             "read-only, as etcd's database has reached its quota",

@@ -1,0 +1,189 @@
+//! `seedbed dashboard`: a read-only page on loopback, from the same overviews as `seedbed status`.
+//!
+//! This file serves. `frame`, `fleet`, `cluster` and `drawings` are pure, and maud escapes whatever they insert.
+
+mod cluster;
+mod drawings;
+mod fleet;
+mod frame;
+
+use std::collections::HashMap;
+use std::error::Error;
+use std::io::Write;
+use std::net::Ipv4Addr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use axum::Router;
+use axum::extract::{Path, Request, State};
+use axum::middleware::{self, Next};
+use axum::response::{Html, IntoResponse, Response};
+use axum::routing::get;
+use clap::Args;
+use http::header::{self, HeaderValue};
+use http::uri::Authority;
+use http::{HeaderName, StatusCode};
+use tokio::net::TcpListener;
+use tokio::task::JoinHandle;
+
+use self::frame::Frame;
+use super::status::Reader;
+use super::{printable, seed};
+use crate::bounds::Bound;
+use crate::domain::dns_subdomain;
+use crate::runtime::{listen, shutdown};
+
+/// Most pages that are being read for browsers that have not come back yet.
+const MOST_PENDING: usize = 16;
+
+/// No inline script or style runs, nothing comes from elsewhere, and no other site can embed or keep the page.
+const HEADERS: [(HeaderName, &str); 4] = [
+    (
+        header::CONTENT_SECURITY_POLICY,
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
+         base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
+    ),
+    (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+    (header::REFERRER_POLICY, "no-referrer"),
+    (header::CACHE_CONTROL, "no-store"),
+];
+
+/// Serve a read-only web page that shows the fleet and each cluster.
+///
+/// Listens on 127.0.0.1 until you interrupt it. It reads with your kubeconfig, and never asks for a Secret. Every user of this
+/// computer can open the page. See docs/fleet.md.
+#[derive(Args)]
+pub(super) struct Dashboard {
+    #[command(flatten)]
+    scope: seed::Scope,
+
+    /// Port to listen on; 0 picks a free one.
+    #[arg(short, long, default_value_t = 7333)]
+    port: u16,
+}
+
+/// Namespace and name of a ControlPlane; `None` is the fleet.
+type Subject = Option<(String, String)>;
+type Page = (StatusCode, Html<String>);
+
+struct Site {
+    reader: Reader,
+    frame: Frame,
+    /// Reads that have outlasted their request. A slow seed would otherwise never get a page through.
+    pending: Mutex<HashMap<Subject, JoinHandle<Page>>>,
+}
+
+pub(super) async fn dashboard(args: Dashboard, out: &mut impl Write) -> Result<(), Box<dyn Error>> {
+    let (client, namespace) = args.scope.connect().await?;
+    let reader = Reader::new(client);
+    reader.check(namespace.as_deref()).await?;
+    let port = args.port;
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await;
+    let listener = listener.map_err(|why| {
+        format!("cannot listen on 127.0.0.1:{port}: {why}; choose another --port, or 0 for a free one")
+    })?;
+    let site = Site {
+        reader,
+        frame: Frame {
+            server: seed::server().await?,
+            namespace,
+        },
+        pending: Mutex::default(),
+    };
+    let stop = shutdown::on_signal()?;
+    writeln!(out, "Serving http://{}/ until you press Ctrl-C", listener.local_addr()?)?;
+    out.flush()?;
+    Ok(listen::serve(listener, router(site), None, stop).await?)
+}
+
+fn router(site: Site) -> Router {
+    let file = |kind: &'static str, text: &'static str| {
+        get(move || async move { ([(header::CONTENT_TYPE, kind)], text) })
+    };
+    let of_fleet = async |State(site): State<Arc<Site>>| site.answer(None).await;
+    let of_cluster = async |State(site): State<Arc<Site>>, Path(names): Path<(String, String)>| {
+        site.answer(Some(names)).await
+    };
+    Router::new()
+        .route("/", get(of_fleet))
+        .route("/clusters/{namespace}/{name}", get(of_cluster))
+        .route("/style.css", file("text/css", include_str!("dashboard/style.css")))
+        .route("/live.js", file("text/javascript", include_str!("dashboard/live.js")))
+        .route("/icon.svg", file("image/svg+xml", include_str!("dashboard/icon.svg")))
+        .fallback(async |State(site): State<Arc<Site>>| {
+            site.notice(StatusCode::NOT_FOUND, "There is no such page.")
+        })
+        .layer(middleware::from_fn(guard))
+        .with_state(Arc::new(site))
+}
+
+/// Refuses other host names: any website can point its own at 127.0.0.1, and could then read the page. Any port will do, as
+/// after `ssh -L`.
+async fn guard(request: Request, next: Next) -> Response {
+    let is_local = |host: &Authority| {
+        let mut local = ["127.0.0.1", "localhost", "[::1]"].iter();
+        !host.as_str().contains('@') && local.any(|name| host.host().eq_ignore_ascii_case(name))
+    };
+    let host = request.headers().get(header::HOST);
+    let host = host.and_then(|host| Authority::try_from(host.as_bytes()).ok());
+    let mut response = if host.as_ref().is_some_and(is_local) && request.uri().authority().is_none_or(is_local) {
+        next.run(request).await
+    } else {
+        let why = "this page is served only as 127.0.0.1 or localhost\n";
+        (StatusCode::FORBIDDEN, why).into_response()
+    };
+    let headers = HEADERS.map(|(name, value)| (name, HeaderValue::from_static(value)));
+    response.headers_mut().extend(headers);
+    response
+}
+
+impl Site {
+    fn pending(&self) -> MutexGuard<'_, HashMap<Subject, JoinHandle<Page>>> {
+        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn answer(self: Arc<Self>, subject: Subject) -> Page {
+        let begun = self.pending().remove(&subject);
+        let mut reading = begun.unwrap_or_else(|| {
+            let (site, subject) = (Arc::clone(&self), subject.clone());
+            tokio::spawn(async move { site.read(subject).await })
+        });
+        // The connection is closed soon after that.
+        let patience = Bound::HttpConnectionMilliseconds.time() * 2 / 3;
+        if let Ok(Ok(page)) = tokio::time::timeout(patience, &mut reading).await {
+            return page;
+        }
+        let mut pending = self.pending();
+        if pending.len() >= MOST_PENDING {
+            pending.drain().for_each(|(_, reading)| reading.abort());
+        }
+        if !reading.is_finished() {
+            pending.insert(subject, reading);
+        }
+        self.notice(StatusCode::SERVICE_UNAVAILABLE, "Waiting for the seed to answer.")
+    }
+
+    async fn read(&self, subject: Subject) -> Page {
+        let scope = self.frame.namespace.as_deref();
+        let page = match &subject {
+            None => (self.reader.fleet(scope).await).map(|found| Some(fleet::page(&self.frame, &found))),
+            Some((namespace, name))
+                if scope.is_none_or(|scope| scope == namespace)
+                    && dns_subdomain(namespace).is_ok()
+                    && dns_subdomain(name).is_ok() =>
+            {
+                let found = self.reader.one(name, namespace).await;
+                found.map(|found| Some(cluster::page(&self.frame, &found?.overview())))
+            }
+            Some(_) => Ok(None),
+        };
+        match page {
+            Ok(Some(page)) => (StatusCode::OK, Html(printable(&page.0))),
+            Ok(None) => self.notice(StatusCode::NOT_FOUND, "There is no such ControlPlane in this fleet."),
+            Err(error) => self.notice(StatusCode::BAD_GATEWAY, &error.to_string()),
+        }
+    }
+
+    fn notice(&self, code: StatusCode, text: &str) -> Page {
+        (code, Html(printable(&self.frame.notice(text).0)))
+    }
+}

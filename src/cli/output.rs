@@ -1,0 +1,288 @@
+//! Prints the answer of a command as text, JSON or YAML: once, or again whenever it changes.
+
+use std::error::Error;
+use std::fmt::{self, Write as _};
+use std::io::{self, IsTerminal, Write};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::builder::styling::{AnsiColor, Style};
+use clap::{Args, ValueEnum};
+use kube::{Resource, ResourceExt};
+use serde::Serialize;
+use serde_json::{Value, json};
+use terminal_size::{Height, Width, terminal_size_of};
+
+use super::{printable, told};
+use crate::domain::is_invisible;
+use crate::runtime::clock::Clock;
+use crate::yaml::to_yaml;
+
+/// Shortest pause between two reads of a watch.
+const PAUSE: Duration = Duration::from_secs(1);
+/// A watch pauses this many times as long as its last read took, to spare a seed with a large fleet.
+const RESTRAINT: u32 = 4;
+/// Moves the cursor to the top, and erases the screen.
+const CLEAR: &str = "\x1b[H\x1b[J";
+
+/// How urgently something needs a person, the most urgent first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub(super) enum Tone {
+    Critical,
+    Warning,
+    Progressing,
+    Healthy,
+}
+
+impl Tone {
+    pub(super) fn of_exit_code(code: u8) -> Self {
+        match code {
+            0 => Self::Healthy,
+            1 => Self::Progressing,
+            _ => Self::Critical,
+        }
+    }
+
+    pub(super) fn needs_a_person(self) -> bool {
+        self <= Self::Warning
+    }
+
+    fn style(self) -> Style {
+        match self {
+            Self::Critical => AnsiColor::Red.on_default().bold(),
+            Self::Warning => AnsiColor::Yellow.on_default(),
+            Self::Progressing => AnsiColor::Cyan.on_default(),
+            Self::Healthy => AnsiColor::Green.on_default(),
+        }
+    }
+}
+
+/// Which object something is about.
+#[derive(Debug, Serialize)]
+pub(super) struct Title {
+    pub kind: String,
+    pub namespace: String,
+    pub name: String,
+}
+
+impl Title {
+    pub(super) fn of<K: Resource<DynamicType = ()>>(object: &K) -> Self {
+        Self {
+            kind: K::kind(&()).into_owned(),
+            namespace: object.namespace().unwrap_or_default(),
+            name: object.name_any(),
+        }
+    }
+
+    /// Adds itself to a JSON object.
+    pub(super) fn with(&self, mut data: Value) -> Value {
+        json_patch::merge(&mut data, &json!(self));
+        data
+    }
+}
+
+impl fmt::Display for Title {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}/{}", self.kind, self.namespace, self.name)
+    }
+}
+
+/// Text for a terminal. Colours are kept apart from it, so that no escape sequence comes from an object.
+#[derive(Default)]
+pub(super) struct Text(Vec<(Option<Tone>, String)>);
+
+impl Text {
+    pub(super) fn push(&mut self, text: &str) {
+        self.0.push((None, printable(text)));
+    }
+
+    pub(super) fn push_toned(&mut self, tone: Tone, text: &str) {
+        self.0.push((Some(tone), printable(text)));
+    }
+
+    /// Only the first line has the colour.
+    pub(super) fn push_headed(&mut self, tone: Tone, text: &str) {
+        let (head, rest) = text.split_at(text.find('\n').unwrap_or(text.len()));
+        self.push_toned(tone, head);
+        self.push(rest);
+    }
+
+    pub(super) fn written(&self, in_colour: bool) -> String {
+        let mut all = String::new();
+        for (tone, text) in &self.0 {
+            let style = tone.filter(|_| in_colour).map(Tone::style);
+            let style = style.unwrap_or_default();
+            let _ = write!(all, "{style}{text}{style:#}");
+        }
+        all
+    }
+}
+
+/// What a command has found out.
+pub(super) struct Answer {
+    pub text: Text,
+    /// The same for programs.
+    pub data: Value,
+    pub code: u8,
+    /// Lines that a watch adds to the text.
+    pub progress: String,
+}
+
+impl Answer {
+    pub(super) fn new(text: Text, data: Value, code: u8) -> Self {
+        Self {
+            text,
+            data,
+            code,
+            progress: String::new(),
+        }
+    }
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Format {
+    Json,
+    Yaml,
+}
+
+// No doc comment: clap would take it for the help of the command.
+#[derive(Args)]
+pub(super) struct Output {
+    /// Print for programs, with the same exit code.
+    #[arg(short, long, value_name = "FORMAT")]
+    output: Option<Format>,
+}
+
+impl Output {
+    pub(super) fn is_text(&self) -> bool {
+        self.output.is_none()
+    }
+
+    fn written(&self, answer: &Answer) -> Result<String, Box<dyn Error>> {
+        let has_no_colour = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
+        Ok(match self.output {
+            None => answer.text.written(is_screen() && !has_no_colour),
+            Some(Format::Json) => escaped(&serde_json::to_string_pretty(&answer.data)?) + "\n",
+            Some(Format::Yaml) => printable(&to_yaml(&answer.data)?),
+        })
+    }
+
+    pub(super) fn print(
+        &self,
+        answer: &Answer,
+        out: &mut impl Write,
+    ) -> Result<ExitCode, Box<dyn Error>> {
+        out.write_all(self.written(answer)?.as_bytes())?;
+        Ok(ExitCode::from(answer.code))
+    }
+
+    /// Prints what `read` answers. A watch goes on until it is interrupted, and only an error of its first read ends it: the
+    /// API of a cluster that is its own seed may be away during the very rollout that is watched.
+    pub(super) async fn show(
+        &self,
+        watch: bool,
+        read: impl AsyncFn() -> Result<Answer, Box<dyn Error>>,
+        out: &mut impl Write,
+    ) -> Result<ExitCode, Box<dyn Error>> {
+        let mut found = Ok(read().await?);
+        if !watch {
+            return self.print(&found?, out);
+        }
+        let clock = Clock::system();
+        let (mut shown, mut pause) = (None, PAUSE);
+        loop {
+            // Not by the text, whose ages change all the time.
+            let state = found.as_ref().map(|answer| answer.data.clone());
+            let state = Some(state.map_err(|error| told(&**error)));
+            let is_redrawn = self.is_text() && is_screen();
+            match &found {
+                Ok(answer) if is_redrawn => {
+                    let frame = self.written(answer)? + "\n" + &printable(&answer.progress);
+                    write!(out, "{CLEAR}{}", fitted(&frame, screen_size()))?;
+                }
+                _ if state == shown => {}
+                Ok(answer) => write!(out, "{}", self.update(answer)?)?,
+                Err(error) => writeln!(io::stderr(), "seedbed: {} (retrying)", told(&**error))?,
+            }
+            out.flush()?;
+            shown = state;
+            tokio::time::sleep(pause).await;
+            let began = clock.monotonic();
+            found = read().await;
+            let took = clock.monotonic().saturating_sub(began);
+            pause = if found.is_ok() { PAUSE.max(took * RESTRAINT) } else { PAUSE };
+        }
+    }
+
+    /// One of many answers in a stream.
+    fn update(&self, answer: &Answer) -> Result<String, Box<dyn Error>> {
+        let written = self.written(answer)?;
+        Ok(match self.output {
+            None => format!("{written}{}\n", printable(&answer.progress)),
+            Some(Format::Json) => written,
+            Some(Format::Yaml) => format!("---\n{written}"),
+        })
+    }
+}
+
+/// Whether standard output is a terminal that knows escape sequences.
+fn is_screen() -> bool {
+    io::stdout().is_terminal() && std::env::var_os("TERM").is_none_or(|term| term != "dumb")
+}
+
+/// Columns and rows.
+fn screen_size() -> (usize, usize) {
+    let size = terminal_size_of(io::stdout());
+    size.map_or((80, 24), |(Width(columns), Height(rows))| (columns.into(), rows.into()))
+}
+
+/// The lines that fit on a screen. The first ones matter most, and would scroll away.
+fn fitted(text: &str, (columns, rows): (usize, usize)) -> String {
+    let (mut fitted, mut left) = (String::new(), rows.saturating_sub(2));
+    let lines: Vec<&str> = text.trim_end().lines().collect();
+    for (index, line) in lines.iter().enumerate() {
+        // Colours count as characters, which at worst leaves rows empty.
+        let needed = line.chars().count().div_ceil(columns.max(1)).max(1);
+        if needed > left && index > 0 {
+            let _ = writeln!(fitted, "… {} more lines", lines.len() - index);
+            break;
+        }
+        left = left.saturating_sub(needed);
+        let _ = writeln!(fitted, "{line}");
+    }
+    fitted
+}
+
+/// JSON with the same meaning that is safe for a terminal. serde escapes only the control characters of ASCII.
+fn escaped(json: &str) -> String {
+    let mut safe = String::with_capacity(json.len());
+    for character in json.chars() {
+        if character == '\n' || !(character.is_control() || is_invisible(character)) {
+            safe.push(character);
+        } else {
+            for unit in character.encode_utf16(&mut [0; 2]) {
+                let _ = write!(safe, "\\u{unit:04x}");
+            }
+        }
+    }
+    safe
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn json_keeps_its_meaning_and_moves_no_cursor() {
+        let data = json!({"message": "a\u{1b}[2J\u{9b}b\u{202e}c\u{e0041}\n"});
+        let safe = escaped(&data.to_string());
+        assert!(safe.bytes().all(|byte| byte.is_ascii_graphic()), "{safe}");
+        assert_eq!(serde_json::from_str::<Value>(&safe).unwrap(), data);
+    }
+
+    #[test]
+    fn a_screen_keeps_the_first_lines() {
+        assert_eq!(fitted("a\nb\n\n", (80, 24)), "a\nb\n");
+        assert_eq!(fitted("wrapped\nb\nc\nd\n", (4, 5)), "wrapped\nb\n… 2 more lines\n");
+    }
+}
