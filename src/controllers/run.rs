@@ -32,6 +32,7 @@ use crate::controllers::fair_limit::{FairLimit, Permit, Priority, PriorityGate};
 use crate::crd::{ControlPlane, EtcdCluster, EtcdRestore, NodePool};
 use crate::kube_ext::guarded::{Guarded, within_budget};
 use crate::runtime::backoff::Backoff;
+use crate::runtime::metrics::{ObjectGauge, Sample};
 
 /// How long a controller pauses after polling its reconciles, per reconcile that runs or waits for its permit.
 const PAUSE_PER_RECONCILE: Duration = Duration::from_micros(50);
@@ -55,6 +56,11 @@ trait Reconciled:
     /// What is remembered of an object between reconciles.
     type Memory: Default + Send + Sync;
 
+    /// What metrics say of the stored object.
+    fn sample(&self) -> Sample {
+        Sample::default()
+    }
+
     /// Removes the finalizer that an earlier build has put on an object that is being deleted, even if it cannot be read.
     fn remove_finalizer(
         _object: &Guarded<Self>,
@@ -75,6 +81,10 @@ impl Reconciled for ControlPlane {
     const KIND: &'static str = "ControlPlane";
     type Memory = control_plane::memory::Memory;
 
+    fn sample(&self) -> Sample {
+        Sample::of_control_plane(self)
+    }
+
     async fn reconcile(
         object: Arc<Self>,
         permit: &mut Permit,
@@ -87,6 +97,10 @@ impl Reconciled for ControlPlane {
 impl Reconciled for EtcdCluster {
     const KIND: &'static str = "EtcdCluster";
     type Memory = etcd_cluster::memory::Memory;
+
+    fn sample(&self) -> Sample {
+        Sample::of_etcd_cluster(self)
+    }
 
     async fn reconcile(
         object: Arc<Self>,
@@ -115,6 +129,10 @@ impl Reconciled for EtcdRestore {
 impl Reconciled for NodePool {
     const KIND: &'static str = "NodePool";
     type Memory = node_pool::memory::Memory;
+
+    fn sample(&self) -> Sample {
+        Sample::of_node_pool(self)
+    }
 
     async fn remove_finalizer(object: &Guarded<Self>, context: &Context) -> Result<(), Error> {
         node_pool::let_go(object, context).await
@@ -265,7 +283,7 @@ async fn paced(controller: impl Future<Output = ()>, reconciles: TaskTracker) {
     polled.await;
 }
 
-/// Counts failures of the main watch, and forgets objects that are gone.
+/// Counts failures of the main watch, updates the metrics of objects, and forgets those that are gone.
 fn noticed<K: Reconciled>(
     event: Result<&Event<Guarded<K>>, &watcher::Error>,
     known: &mut Known,
@@ -276,6 +294,16 @@ fn noticed<K: Reconciled>(
         context.metrics.watch_failed(K::KIND);
         return;
     };
+    if let Event::Apply(guarded) | Event::InitApply(guarded) = event {
+        let sample = match &guarded.object {
+            Ok(object) => K::sample(object),
+            Err(unreadable) => Sample::of_conditions(&unreadable.conditions),
+        };
+        context
+            .metrics
+            .objects()
+            .seen(K::KIND, guarded.meta(), sample);
+    }
     for uid in known.gone(event) {
         forget(&uid, context, memories);
     }
@@ -333,7 +361,14 @@ async fn reconcile<K: Reconciled>(
         forget(&uid, context, &driver.memories);
         return Ok(None);
     }
-    let wait = result.unwrap_or(Err(Error::Deadline(K::DEADLINE)))?;
+    let result = result.unwrap_or(Err(Error::Deadline(K::DEADLINE)));
+    let has_failed = matches!(&result, Err(error) if error.class() != ErrorClass::Conflict);
+    context.metrics.objects().set(
+        &uid,
+        ObjectGauge::ReconcileFailed,
+        Some(i64::from(has_failed)),
+    );
+    let wait = result?;
     driver.failures.reset(&own);
     Ok(Some(wait))
 }

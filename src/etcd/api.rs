@@ -44,6 +44,11 @@ pub trait EtcdApi: Send + Sync {
     /// members. A failed read is part of the result. A member that does not answer is an error.
     fn probe<'a>(&'a self, member: &'a MemberEndpoint) -> Asked<'a, Answer>;
 
+    /// The quota of this member's database in bytes, as its last probe has found it.
+    fn probed_quota(&self, _member: &MemberEndpoint) -> Option<u64> {
+        None
+    }
+
     /// The members that this one is connected to, by its metric `etcd_network_active_peers`. For a leader,
     /// only those that it also hears from, which takes up to three seconds if one is silent.
     fn active_peers<'a>(&'a self, member: &'a MemberEndpoint) -> Asked<'a, BTreeSet<MemberId>>;

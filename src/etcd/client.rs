@@ -50,6 +50,8 @@ pub struct EtcdClients {
     clients: Mutex<HashMap<MemberEndpoint, Client>>,
     /// Members that did not respond to the last connection attempt.
     silent: Mutex<HashSet<MemberEndpoint>>,
+    /// What probes have found, in bytes.
+    quotas: Mutex<HashMap<MemberEndpoint, u64>>,
 }
 
 impl EtcdClients {
@@ -60,6 +62,7 @@ impl EtcdClients {
             may_change,
             clients: Mutex::default(),
             silent: Mutex::default(),
+            quotas: Mutex::default(),
         }
     }
 
@@ -130,6 +133,13 @@ impl EtcdClients {
         };
         let status = client.status().await.map_err(|error| failed(&error))?;
         let header = status.header().ok_or_else(|| missing("a header"))?;
+        self.quotas
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(
+                member.clone(),
+                maintenance::quota_bytes(status.db_size_quota()),
+            );
         let read = if status.is_learner() {
             serializable_read(&mut client)
                 .await
@@ -335,6 +345,14 @@ impl EtcdClients {
 impl EtcdApi for EtcdClients {
     fn probe<'a>(&'a self, member: &'a MemberEndpoint) -> Asked<'a, Answer> {
         Box::pin(self.within(member, PROBE_TIMEOUT, self.ask(member)))
+    }
+
+    fn probed_quota(&self, member: &MemberEndpoint) -> Option<u64> {
+        self.quotas
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(member)
+            .copied()
     }
 
     fn active_peers<'a>(&'a self, member: &'a MemberEndpoint) -> Asked<'a, BTreeSet<MemberId>> {

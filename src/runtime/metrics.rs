@@ -1,5 +1,6 @@
-//! The operator's Prometheus metrics. Only that of backups has the names of objects in its labels: the number of time series
-//! should not grow with the number of objects, and not everybody who reads metrics may know the names.
+//! The operator's Prometheus metrics. Those in this file sum up all objects, except for that of backups.
+
+mod objects;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::AtomicU64;
@@ -12,6 +13,16 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
+
+use crate::pki::{Ca, secret_names};
+
+#[doc(hidden)]
+pub use objects::OBJECT_METRICS;
+use objects::Objects;
+pub(crate) use objects::{Gauge as ObjectGauge, Sample};
+
+/// Servers whose certificates are usually self-signed, and verified by nobody.
+const UNVERIFIED: [&str; 3] = ["kubelet", "kube-controller-manager", "kube-scheduler"];
 
 type Labels<const N: usize> = [(&'static str, &'static str); N];
 /// Namespace and name.
@@ -44,6 +55,7 @@ struct Inner {
     api_requests: Family<Labels<1>, Counter>,
     event_failures: Counter,
     leader: Gauge,
+    objects: Objects,
 }
 
 /// When the first certificate expires, per set of labels.
@@ -100,6 +112,7 @@ impl Default for Metrics {
             api_requests: Family::default(),
             event_failures: Counter::default(),
             leader: Gauge::default(),
+            objects: Objects::default(),
         };
         inner.register();
         Self(Arc::new(inner))
@@ -169,6 +182,7 @@ impl Inner {
             "Unix time of the newest complete backup in the store, or 0, by EtcdCluster with spec.backup",
             self.last_backup.clone(),
         );
+        registry.register_collector(Box::new(self.objects.clone()));
     }
 
     fn known_backups(&self) -> MutexGuard<'_, HashMap<String, (ObjectLabels, jiff::Timestamp)>> {
@@ -227,6 +241,8 @@ impl Metrics {
     pub fn certificates_expire(&self, kind: &'static str, uid: &str, earliest: jiff::Timestamp) {
         let mut objects = self.0.cert_not_after.objects();
         objects.insert(uid.to_owned(), vec![([("kind", kind)], earliest)]);
+        drop(objects);
+        self.name_first_expiry(uid);
     }
 
     /// Records when the first serving certificate expires on the machines of the object with this UID, for each kind of server.
@@ -241,6 +257,41 @@ impl Metrics {
             first.map(|(server, earliest)| ([("kind", kind), ("server", server)], earliest));
         let mut objects = self.0.served_cert_not_after.objects();
         objects.insert(uid.to_owned(), first.collect());
+        drop(objects);
+        self.name_first_expiry(uid);
+    }
+
+    fn name_first_expiry(&self, uid: &str) {
+        let stored = self.0.cert_not_after.objects().get(uid).cloned();
+        let stored = stored.into_iter().flatten().map(|(_, expiry)| expiry);
+        let served = self.0.served_cert_not_after.objects().get(uid).cloned();
+        let served = served.into_iter().flatten();
+        let served = served.filter(|(labels, _)| !UNVERIFIED.contains(&labels[1].1));
+        let first = stored.chain(served.map(|(_, expiry)| expiry)).min();
+        let first = first.map(jiff::Timestamp::as_second);
+        self.0.objects.set(uid, ObjectGauge::CertNotAfter, first);
+    }
+
+    /// Records when the first CA of an object expires. `expiries` has its certificates by `<Secret>/<key>`.
+    pub(crate) fn cas_expire(
+        &self,
+        uid: &str,
+        name: &str,
+        expiries: &BTreeMap<String, jiff::Timestamp>,
+    ) {
+        let cas = Ca::ALL.into_iter().chain([Ca::EtcdAgent]);
+        let cas =
+            cas.filter_map(|ca| expiries.get(&format!("{}/tls.crt", secret_names::ca(name, ca))));
+        if let Some(first) = cas.min() {
+            self.0
+                .objects
+                .set(uid, ObjectGauge::CaNotAfter, Some(first.as_second()));
+        }
+    }
+
+    /// The series that name an object.
+    pub(crate) fn objects(&self) -> &Objects {
+        &self.0.objects
     }
 
     /// Records type, status and reason of each condition of the object with this UID.
@@ -274,6 +325,7 @@ impl Metrics {
 
     /// Forgets an object that is gone.
     pub fn forget(&self, uid: &str) {
+        self.0.objects.forget(uid);
         self.0.known_conditions().remove(uid);
         self.0.known_backups().remove(uid);
         self.0.cert_not_after.objects().remove(uid);
@@ -395,6 +447,35 @@ mod tests {
         assert!(told(1));
         metrics.forget("c");
         assert!(!metrics.encode().contains("QuorumLost"));
+    }
+
+    #[test]
+    fn an_object_is_named_until_it_is_gone() {
+        let object: crate::crd::ControlPlane = crate::minimal::control_plane(serde_json::json!({
+            "metadata": {"uid": "u", "namespace": "team", "name": "prod"},
+            "status": {"readyReplicas": 2, "version": "v1\"} 1\nforged 1"},
+        }));
+        let (metrics, sample) = (Metrics::default(), Sample::of_control_plane(&object));
+        metrics
+            .objects()
+            .seen("ControlPlane", &object.metadata, sample);
+        let at = |second| jiff::Timestamp::from_second(second).unwrap();
+        metrics.certificates_expire("ControlPlane", "u", at(300));
+        metrics.served_certificates_expire(
+            "ControlPlane",
+            "u",
+            [("kubelet", at(100)), ("etcd", at(200))],
+        );
+        let text = metrics.encode();
+        for (metric, value) in [("ready_machines", 2), ("cert_not_after_seconds", 200)] {
+            let labels = r#"kind="ControlPlane",namespace="team",name="prod""#;
+            let line = format!("seedbed_object_{metric}{{{labels}}} {value}\n");
+            assert!(text.contains(&line), "{text}");
+        }
+        assert!(!text.contains("forged"), "{text}");
+        metrics.forget("u");
+        metrics.certificates_expire("ControlPlane", "u", at(300));
+        assert!(!metrics.encode().contains("\"prod\""));
     }
 
     /// Otherwise a kubelet's self-signed certificate would hide when an API server's expires.

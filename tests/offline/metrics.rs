@@ -3,47 +3,16 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use seedbed::runtime::metrics::Metrics;
+use seedbed::runtime::metrics::{Metrics, OBJECT_METRICS};
 
 use crate::generated;
 
 /// The end of the page.
-const ALERTS: &str = r#"
+const ALERTS: &str = "
 ## Alerts
 
-Each expression returns a result while something needs attention. `seedbed status` says what to do, and
-[conditions](conditions.md) explains the reasons.
-
-```promql
-# No replica leads, for 5 minutes.
-absent(seedbed_leader == 1)
-
-# etcd takes no writes, or Seedbed changes no members until you intervene.
-seedbed_conditions{kind="EtcdCluster", reason=~"QuorumLost|DatabaseFull|DataCorrupt"} > 0
-seedbed_conditions{kind="EtcdCluster", reason=~"SplitBrain|IdentityMismatch|RolledBack|FoundingHalted"} > 0
-
-# Something is wrong with a spec, or with what it refers to, for 15 minutes.
-seedbed_conditions{type="Stalled", status="True"} > 0
-
-# No API server of a control plane answers, for 5 minutes.
-seedbed_conditions{kind="ControlPlane", type="Available", reason="NoApiServer"} > 0
-
-# A change has not reached all machines, or one has not booted, for a day. `seedbed plan` says what is to be done.
-seedbed_conditions{type="UpToDate", status="False"} > 0
-seedbed_conditions{type="UpToDate", reason="MachinesStarting"} > 0
-
-# Backups fail, for 15 minutes. Or the newest of a cluster with the default schedule is more than two hours old.
-seedbed_conditions{kind="EtcdCluster", type="BackedUp", status!="True"} > 0
-time() - seedbed_last_backup_seconds > 2 * 3600
-
-# A certificate expires within two weeks.
-seedbed_cert_not_after_seconds - time() < 14 * 86400
-seedbed_served_cert_not_after_seconds{server!~"kubelet|kube-controller-manager|kube-scheduler"} - time() < 14 * 86400
-
-# Reconciles keep failing, for 15 minutes.
-sum by (kind, label) (rate(seedbed_reconcile_failures_total{class!="conflict"}[5m])) > 0
-```
-"#;
+The chart has [alerts and a dashboard](monitoring.md#alerts).
+";
 
 /// One metric, as Prometheus knows it.
 struct Row<'a> {
@@ -125,8 +94,8 @@ fn docs_list_every_metric() {
 # Metrics
 
 Every replica serves its metrics at `/metrics` on port 8080 (`--health-address`), in the OpenMetrics text format. Only
-the leader reconciles objects. No label has the name of an object: `kubectl get seedbed --all-namespaces` shows
-which ones are not ready.
+the leader reconciles objects. A series with `namespace` and `name` goes when its object goes. The EtcdCluster of stacked
+etcd has the name of its ControlPlane.
 
 | Metric | Type | Labels | Meaning |
 |---|---|---|---|
@@ -144,6 +113,12 @@ which ones are not ready.
             "| `{name}` | {type_} | {} | {meaning} |\n",
             labels.join(", ")
         );
+    }
+    for (name, further, meaning) in OBJECT_METRICS {
+        let labels = [&["kind", "namespace", "name"][..], further]
+            .concat()
+            .join("`, `");
+        text += &format!("| `seedbed_{name}` | gauge | `{labels}` | {meaning}. |\n");
     }
     text += ALERTS;
     generated::check("docs/metrics.md", &text);

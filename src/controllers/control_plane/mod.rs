@@ -206,6 +206,10 @@ async fn update_status(
             .metrics
             .certificates_expire("ControlPlane", &uid, expiry);
     }
+    if let Some(observed) = progress.observed() {
+        let (uid, name) = (object.uid().unwrap_or_default(), object.name_any());
+        context.metrics.cas_expire(&uid, &name, &observed.expiries);
+    }
     let (changed, now) = (stored != Some(&said.0), context.clock.monotonic());
     let stable_for = context.memory.status.stable_for(changed, now);
     Ok(requeue::requeue(&facts, &said.0, stable_for))

@@ -110,10 +110,7 @@ pub async fn reconcile(
         machines.live = Some(Box::pin(live).await?);
     }
     let machines = machines.as_ref();
-    if let Some((_, expiry)) = machines.and_then(|machines| first_to_expire(&machines.expiries)) {
-        let (uid, metrics) = (&observed.cluster.metadata.uid, &context.metrics);
-        metrics.certificates_expire("EtcdCluster", uid.as_deref().unwrap_or_default(), *expiry);
-    }
+    measure(&observed, machines, context);
     if let Some(machines) = machines.filter(|machines| machines.holds_membership()) {
         let cluster = &*observed.cluster;
         let said = status::standalone::held(cluster, machines, context.clock.now());
@@ -141,6 +138,33 @@ pub async fn reconcile(
         return Ok(AT_ONCE);
     }
     Ok(conclude(&stored, changed, &observed, &plan, context))
+}
+
+/// Sets the metrics that the status does not have, or not as they are now.
+fn measure(observed: &Observed, machines: Option<&Machines>, context: &Context<'_>) {
+    use crate::runtime::metrics::ObjectGauge::{DatabaseQuota, DatabaseSize};
+
+    let (uid, metrics) = (observed.cluster.uid().unwrap_or_default(), &context.metrics);
+    if let Some(machines) = machines {
+        metrics.cas_expire(&uid, &observed.cluster.name_any(), &machines.expiries);
+        if let Some((_, expiry)) = first_to_expire(&machines.expiries) {
+            metrics.certificates_expire("EtcdCluster", &uid, *expiry);
+        }
+    }
+    let etcd = context.etcd();
+    let databases = observed.views.answers().filter_map(|(view, answer)| {
+        let quota = etcd
+            .as_ref()?
+            .probed_quota(&probe::endpoint(&view.peer_url))?;
+        Some((
+            answer.db_size_bytes,
+            i64::try_from(quota).unwrap_or(i64::MAX),
+        ))
+    });
+    let fullest = databases.min_by_key(|(size, quota)| quota.saturating_sub(*size));
+    let (size, quota) = fullest.unzip();
+    metrics.objects().set(&uid, DatabaseSize, size);
+    metrics.objects().set(&uid, DatabaseQuota, quota);
 }
 
 /// Starts a backup or upkeep if one is due. Returns the requeue time.

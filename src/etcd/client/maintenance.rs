@@ -15,6 +15,14 @@ const REWRITE_TIMEOUT: Duration = Duration::from_secs(480);
 /// etcd's default, which a member may report as 0.
 const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
 
+pub(super) fn quota_bytes(reported: i64) -> u64 {
+    match reported {
+        0 => DEFAULT_QUOTA_BYTES,
+        // A negative one turns the quota off.
+        quota => quota.try_into().unwrap_or(u64::MAX),
+    }
+}
+
 impl EtcdClients {
     pub(super) async fn ask_space(&self, member: &MemberEndpoint) -> Result<Space, EtcdError> {
         let status = self.client(member).await?.status().await;
@@ -22,11 +30,7 @@ impl EtcdClients {
         Ok(Space {
             file_bytes: status.db_size().unsigned_abs(),
             used_bytes: status.raft_used_db_size().unsigned_abs(),
-            quota_bytes: match status.db_size_quota() {
-                0 => DEFAULT_QUOTA_BYTES,
-                // A negative one turns the quota off.
-                quota => quota.try_into().unwrap_or(u64::MAX),
-            },
+            quota_bytes: quota_bytes(status.db_size_quota()),
             revision: status.header().map_or(0, |header| header.revision()),
         })
     }
