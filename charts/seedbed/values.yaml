@@ -65,6 +65,29 @@ admissionPolicy:
   # its namespace, and its CustomResourceDefinition. Installs ValidatingAdmissionPolicies, which are cluster-wide.
   enabled: false
 
+monitoring:
+  # These two need the Prometheus Operator. The rules read only the job of this PodMonitor.
+  podMonitor:
+    enabled: false
+  rules:
+    enabled: false
+  # Labels by which your Prometheus selects both, such as {release: kube-prometheus-stack}.
+  labels: {}
+  # A ConfigMap with the label grafana_dashboard, for Grafana's sidecar.
+  dashboard:
+    enabled: false
+
+networkPolicy:
+  enabled: false
+  # Peers that may read the metrics, which name every cluster. Empty: none.
+  metricsFrom: []
+  # Egress rules, which have to allow DNS, the seed's API, your machines and backup stores. Empty: no restriction.
+  egress: []
+
+aggregatedRoles:
+  # Add Seedbed's kinds to the ClusterRoles view, edit and admin. Creating an object means root on its machines.
+  enabled: false
+
 serviceAccount:
   # Empty: the name of the release.
   name: ""
