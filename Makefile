@@ -1,13 +1,16 @@
 # Each target runs a script or program of the project. `make help` lists them.
 
 .DEFAULT_GOAL := help
-.PHONY: help build demo test fuzz soak bench
+.PHONY: help build dist demo test fuzz soak bench
 
 help: ## list all targets
 	@sed -n 's/^\([a-z]*\):.*## /\1\t/p' Makefile | expand -t 10
 
 build: ## build the release binary, target/release/seedbed
 	build/release.sh
+
+dist: build ## pack binaries, image, chart, SBOM and checksums into target/dist; IMAGE=REPOSITORY is what the chart pulls
+	build/package.sh $${CARGO_TARGET_DIR:-target}/release/seedbed $${CARGO_TARGET_DIR:-target}/dist $(IMAGE)
 
 demo: ## run a three-node control plane on this machine; ARGS=--upgrade lets you upgrade it, ARGS=--once ends by itself
 	@tests/testbed/prerequisites.sh

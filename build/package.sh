@@ -1,0 +1,64 @@
+#!/usr/bin/env bash
+# Packs a program into the files of a release. Needs Debian, cargo, helm, jq and umoci.
+# Usage: build/package.sh PROGRAM FOLDER [REPOSITORY]   (REPOSITORY: where the packaged chart pulls its image from)
+set -euo pipefail
+
+fail() {
+    echo "$1" >&2
+    exit 1
+}
+
+program=$(realpath "$1") out=$(realpath -m "$2") repository=${3:-}
+cd "$(dirname "$0")/.."
+for tool in cargo dpkg-query helm jq umoci; do
+    command -v "$tool" >/dev/null || fail "$tool is missing; install it, see docs/releasing.md"
+done
+[[ $repository =~ ^[a-z0-9._:/-]*$ ]] || fail "IMAGE is $repository; use a repository such as registry.example.net/seedbed"
+[ -z "$(ls -A "$out" 2>/dev/null)" ] || fail "$out is not empty; remove it"
+version=$("$program" --version | cut -d' ' -f2)
+name=seedbed-$version-linux-$(dpkg --print-architecture)
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+mkdir -p "$out" "$work/cli"
+umask 022
+
+pack() { # folder, archive
+    tar --sort=name --owner=0 --group=0 --numeric-owner --auto-compress -C "$1" -cf "$2" .
+}
+
+install -m 0755 "$program" "$work/cli/seedbed"
+ln -s seedbed "$work/cli/kubectl-seedbed"
+cp LICENSE "$work/cli"
+pack "$work/cli" "$out/$name.tar.gz"
+
+# The same image as the Dockerfile's, without a daemon.
+image=$work/oci:$version
+build/image-root.sh "$program" "$work/root"
+pack "$work/root" "$work/layer.tar"
+umoci init --layout "$work/oci"
+umoci new --image "$image"
+umoci raw add-layer --image "$image" "$work/layer.tar"
+umoci config --image "$image" --config.user 65532:65532 --config.exposedports 8080/tcp \
+    --config.entrypoint /usr/local/bin/seedbed --config.cmd operator
+umoci gc --layout "$work/oci"
+pack "$work/oci" "$out/$name.oci.tar"
+
+cp -r charts/seedbed "$work/chart"
+[ -z "$repository" ] ||
+    sed -i -e "s|^  repository: \"\"|  repository: $repository|" -e '/No image is published/d' "$work/chart/values.yaml"
+helm package "$work/chart" --destination "$out"
+
+# A scanner finds nothing in a stripped program without a package database, and too much in Cargo.lock.
+{
+    cargo tree --locked --package seedbed --edges normal,no-proc-macro --prefix none --format '{p}' |
+        awk '$1 != "seedbed" { print "cargo", $1, substr($2, 2) }'
+    # shellcheck disable=SC2016 # dpkg-query expands them.
+    dpkg-query --show --showformat 'deb/debian ${Package} ${Version}\n' ca-certificates libc6 libgcc-s1
+} | sort -u | jq --raw-input --null-input --arg version "$version" '{
+    bomFormat: "CycloneDX", specVersion: "1.5", version: 1,
+    metadata: {component: {type: "application", name: "seedbed", version: $version}},
+    components: [inputs | split(" ") | {type: "library", name: .[1], version: .[2], purl: "pkg:\(.[0])/\(.[1])@\(.[2] | @uri)"}]
+}' >"$out/$name.cdx.json"
+
+cd "$out"
+sha256sum seedbed-* >SHA256SUMS
