@@ -341,6 +341,7 @@ fn images_have_the_version_of_this_release() {
     let documents = documents.filter(|path| !path.ends_with("docs/api.md"));
     let examples = names("examples").into_iter();
     let examples = examples.map(|name| Path::new("examples").join(name));
+    let examples = examples.filter(|path| root().join(path).is_file());
     for file in documents.chain(examples) {
         for tag in read(&file).split("/seedbed:").skip(1) {
             assert!(tag.starts_with(version), "{}", file.display());
