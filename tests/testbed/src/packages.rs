@@ -43,6 +43,19 @@ pub const DOWNLOADS: [Program; 1] = [program("curl", "curl")];
 /// What opens a backup without Seedbed.
 pub const BACKUPS: [Program; 2] = [program("age", "age"), program("zstd", "zstd")];
 
+/// What scrapes the operator and evaluates the chart's rules.
+pub const PROMETHEUS: [Program; 2] = [
+    program("prometheus", "prometheus"),
+    program("promtool", "prometheus"),
+];
+
+/// What drives the page of `seedbed dashboard`, and checks the types of its script.
+pub const BROWSER: [Program; 3] = [
+    program("chromium", "chromium"),
+    program("chromedriver", "chromium-driver"),
+    program("tsc", "node-typescript"),
+];
+
 /// Installs the packages of missing `programs` if this is root on Debian. Otherwise, fails and names the packages.
 pub fn ensure(programs: &[Program]) -> Result<()> {
     if missing(programs).is_empty() {
@@ -64,6 +77,9 @@ pub fn ensure(programs: &[Program]) -> Result<()> {
     }
     if packages.contains(&"cloud-init") {
         disable_cloud_init()?;
+    }
+    if packages.contains(&"prometheus") {
+        mask_prometheus()?;
     }
     let log = cache::cache_dir()?.join("packages.log");
     progress::run("update the package lists", apt().arg("update"), &log)?;
@@ -121,6 +137,16 @@ fn disable_cloud_init() -> Result<()> {
     if !Path::new("/etc/cloud").exists() {
         std::fs::create_dir("/etc/cloud")?;
         std::fs::write(marker, "Installed only for its schema check.\n")?;
+    }
+    Ok(())
+}
+
+// Otherwise, the package would start a server that listens on every address of this computer.
+fn mask_prometheus() -> Result<()> {
+    let unit = Path::new("/etc/systemd/system/prometheus.service");
+    if unit.symlink_metadata().is_err() {
+        std::fs::create_dir_all("/etc/systemd/system")?;
+        std::os::unix::fs::symlink("/dev/null", unit)?;
     }
     Ok(())
 }
