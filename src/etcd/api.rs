@@ -45,6 +45,7 @@ pub trait EtcdApi: Send + Sync {
     fn probe<'a>(&'a self, member: &'a MemberEndpoint) -> Asked<'a, Answer>;
 
     /// The quota of this member's database in bytes, as its last probe has found it.
+    #[doc(hidden)]
     fn probed_quota(&self, _member: &MemberEndpoint) -> Option<u64> {
         None
     }

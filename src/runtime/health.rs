@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 use axum::Router;
@@ -11,16 +11,20 @@ use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use axum::routing::get;
+use bytes::Bytes;
 use tokio::net::TcpListener;
-use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
+use super::clock::Clock;
 use super::listen;
 use super::metrics::Metrics;
 use crate::bounds::Bound;
 
 /// Shortest time between two answers with metrics.
 const SCRAPE_PAUSE: Duration = Duration::from_millis(1000 / Bound::ScrapesPerSecond.limit() as u64);
+/// How long clients get the same metrics while one of them has not read them yet. Those of a large fleet are megabytes, and a
+/// copy for each connection would not fit into the operator's memory.
+const SHARED_FOR: Duration = Duration::from_secs(1);
 
 /// Why the health endpoints are not served.
 #[derive(Debug, thiserror::Error)]
@@ -114,7 +118,7 @@ pub async fn serve(
 }
 
 fn router(readiness: Readiness, metrics: Metrics) -> Router {
-    let scrapes = (metrics, Arc::new(Semaphore::new(1)));
+    let scrapes = (metrics, Clock::system(), Arc::default());
     Router::new()
         // Any answer proves liveness: a blocked executor gives none.
         .route("/healthz", get(|| async { "ok\n" }))
@@ -135,15 +139,36 @@ async fn readyz(State(readiness): State<Readiness>) -> (StatusCode, String) {
     (StatusCode::SERVICE_UNAVAILABLE, text)
 }
 
+/// Metrics that are on their way to clients.
+struct Answer(Arc<String>);
+
+impl AsRef<[u8]> for Answer {
+    fn as_ref(&self) -> &[u8] {
+        self.0.as_bytes()
+    }
+}
+
+/// The last answer, and until when it may be shared.
+type Last = tokio::sync::Mutex<Option<(Weak<String>, Duration)>>;
+
 /// Answers one request at a time, because encoding takes the CPU from reconciles, and any pod can ask. The pause comes first:
 /// a client that goes away would cut a later one short.
 async fn metrics_text(
-    State((metrics, turns)): State<(Metrics, Arc<Semaphore>)>,
+    State((metrics, clock, last)): State<(Metrics, Clock, Arc<Last>)>,
 ) -> impl IntoResponse {
-    let _turn = turns.acquire().await;
+    let mut last = last.lock().await;
     tokio::time::sleep(SCRAPE_PAUSE).await;
+    let now = clock.monotonic();
+    let recent = last.as_ref().filter(|(_, until)| now < *until);
+    let text = recent.and_then(|(text, _)| text.upgrade());
+    let text = text.unwrap_or_else(|| {
+        let text = Arc::new(metrics.encode());
+        *last = Some((Arc::downgrade(&text), now + SHARED_FOR));
+        text
+    });
     let format = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-    ([(header::CONTENT_TYPE, format)], metrics.encode())
+    let body = Bytes::from_owner(Answer(text));
+    ([(header::CONTENT_TYPE, format)], body)
 }
 
 #[cfg(test)]
@@ -207,6 +232,25 @@ pub(crate) mod tests {
         for answer in futures::future::join_all(all).await {
             assert_eq!(answer.unwrap().status(), StatusCode::OK);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_unread_and_recent_metrics_are_shared() {
+        let metrics = Metrics::default();
+        let clock = Clock::manual(jiff::Timestamp::UNIX_EPOCH);
+        let state = (metrics.clone(), clock.clone(), Arc::default());
+        let scrape = async || {
+            metrics.event_failed();
+            let answer = metrics_text(State(state.clone())).await.into_response();
+            let body = axum::body::to_bytes(answer.into_body(), usize::MAX);
+            body.await.unwrap()
+        };
+        let unread = scrape().await;
+        assert_eq!(scrape().await.as_ptr(), unread.as_ptr());
+        clock.advance(SHARED_FOR);
+        let read = scrape().await.to_vec();
+        assert_ne!(read, unread);
+        assert_ne!(read, scrape().await);
     }
 
     #[tokio::test(start_paused = true)]

@@ -7,7 +7,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use prometheus_client::encoding::text::encode;
+use prometheus_client::encoding::text::{encode_eof, encode_registry};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -182,7 +182,6 @@ impl Inner {
             "Unix time of the newest complete backup in the store, or 0, by EtcdCluster with spec.backup",
             self.last_backup.clone(),
         );
-        registry.register_collector(Box::new(self.objects.clone()));
     }
 
     fn known_backups(&self) -> MutexGuard<'_, HashMap<String, (ObjectLabels, jiff::Timestamp)>> {
@@ -261,6 +260,7 @@ impl Metrics {
         self.name_first_expiry(uid);
     }
 
+    /// Sets the object's own series to the first expiry of its stored and its served certificates.
     fn name_first_expiry(&self, uid: &str) {
         let stored = self.0.cert_not_after.objects().get(uid).cloned();
         let stored = stored.into_iter().flatten().map(|(_, expiry)| expiry);
@@ -379,7 +379,9 @@ impl Metrics {
         }
         let mut text = String::new();
         // Writing to a String cannot fail. If it did, the metrics up to there would still be served.
-        if encode(&mut text, &registry).is_err() {
+        let encoded = encode_registry(&mut text, &registry);
+        self.0.objects.encode(&mut text);
+        if encoded.and(encode_eof(&mut text)).is_err() {
             tracing::error!("cannot encode the metrics");
         }
         text

@@ -153,13 +153,9 @@ fn measure(observed: &Observed, machines: Option<&Machines>, context: &Context<'
     }
     let etcd = context.etcd();
     let databases = observed.views.answers().filter_map(|(view, answer)| {
-        let quota = etcd
-            .as_ref()?
-            .probed_quota(&probe::endpoint(&view.peer_url))?;
-        Some((
-            answer.db_size_bytes,
-            i64::try_from(quota).unwrap_or(i64::MAX),
-        ))
+        let member = probe::endpoint(&view.peer_url);
+        let quota = i64::try_from(etcd.as_ref()?.probed_quota(&member)?);
+        Some((answer.db_size_bytes, quota.unwrap_or(i64::MAX)))
     });
     let fullest = databases.min_by_key(|(size, quota)| quota.saturating_sub(*size));
     let (size, quota) = fullest.unzip();

@@ -1,13 +1,10 @@
 //! The series that name an object. They follow the watch, so they say what `kubectl get` says, and go when the object goes.
 
 use std::collections::HashMap;
-use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::fmt::Write as _;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
-use prometheus_client::collector::Collector;
-use prometheus_client::encoding::DescriptorEncoder;
-use prometheus_client::metrics::MetricType;
 
 use crate::conditions::{QUORUM_HEALTHY, metric_labels};
 use crate::crd::{ControlPlane, EtcdCluster, NodePool, RolloutPhase};
@@ -17,13 +14,13 @@ use crate::crd::{ControlPlane, EtcdCluster, NodePool, RolloutPhase};
 #[rustfmt::skip]
 pub const OBJECT_METRICS: [(&str, &[&str], &str); 14] = [
     ("object_machines", &[], "Machines of a ControlPlane or NodePool, without spares"),
-    ("object_ready_machines", &[], "Those of them that are ready"),
+    ("object_ready_machines", &[], "Ready machines of a ControlPlane or NodePool"),
     ("object_cert_not_after_seconds", &[], "Unix time at which the first stored or served certificate expires"),
     ("object_ca_not_after_seconds", &[], "Unix time at which the first CA expires"),
     ("object_reconcile_failed", &[], "1 if the last reconcile has failed, else 0"),
     ("etcd_wanted_voters", &[], "Voters that the spec asks for"),
     ("etcd_voters", &[], "Voters; absent while they are not probed"),
-    ("etcd_healthy_voters", &[], "Those of them that are healthy"),
+    ("etcd_healthy_voters", &[], "Healthy voters"),
     ("etcd_fault_tolerance", &[], "Healthy voters that may fail without a loss of quorum; negative without one"),
     ("etcd_database_size_bytes", &[], "Size of the database of the member that is closest to its quota"),
     ("etcd_database_quota_bytes", &[], "Quota of that member"),
@@ -51,6 +48,8 @@ pub(crate) enum Gauge {
 const GAUGES: usize = Gauge::DatabaseQuota as usize + 1;
 const VERSION: usize = GAUGES;
 const PHASE: usize = GAUGES + 1;
+/// About the size of one object's series. Reserving it saves copying megabytes while the text grows.
+const BYTES_PER_OBJECT: usize = 2560;
 
 /// What the stored object says.
 #[derive(Debug, Default)]
@@ -80,7 +79,7 @@ impl Sample {
             .in_phase(status.rollout.as_ref().map(|rollout| rollout.phase))
             .with(Gauge::Machines, status.replicas)
             .with(Gauge::ReadyMachines, status.ready_replicas);
-        // Machines report it, and the encoder escapes nothing.
+        // Machines report it, and labels are not escaped.
         let is_plain = |c: char| c.is_ascii_alphanumeric() || ".+-".contains(c);
         let version = status.version.clone();
         sample.version = version.filter(|text| text.len() <= 63 && text.chars().all(is_plain));
@@ -91,9 +90,12 @@ impl Sample {
         let Some(status) = &object.status else {
             return Self::default();
         };
-        let sample = Self::of_conditions(&status.conditions)
-            .in_phase(status.rollout.as_ref().map(|rollout| rollout.phase))
+        let mut sample = Self::of_conditions(&status.conditions)
             .with(Gauge::WantedVoters, Some(object.spec.size));
+        // Stacked etcd has no rollout of its own.
+        if let Some(rollout) = &status.rollout {
+            sample = sample.in_phase(Some(rollout.phase));
+        }
         // A paused cluster keeps the counts of its last probe.
         let is_probed = |labels: &[&str; 3]| labels[0] == QUORUM_HEALTHY && labels[1] != "Unknown";
         if !sample.conditions.iter().any(is_probed) {
@@ -130,45 +132,42 @@ impl Sample {
 
 #[derive(Debug, Default)]
 struct Object {
-    kind: &'static str,
-    namespace: String,
-    name: String,
+    /// `kind`, `namespace` and `name`, as each series has them.
+    labels: String,
     sample: Sample,
     /// What reconciles know, and no status has.
     measured: [Option<i64>; GAUGES],
 }
 
 impl Object {
-    /// Values of the further labels, and the value, of each series of one row of [`OBJECT_METRICS`].
-    fn series(&self, row: usize) -> Vec<([&str; 3], i64)> {
+    /// Appends its series of one row of [`OBJECT_METRICS`].
+    fn encode(&self, row: usize, text: &mut String) {
+        let (name, further, _) = OBJECT_METRICS[row];
+        let mut series = |values: &[&str], value: i64| {
+            text.extend(["seedbed_", name, "{", &self.labels]);
+            for (label, value) in further.iter().zip(values) {
+                text.extend([",", label, "=\"", value, "\""]);
+            }
+            // Writing to a String cannot fail.
+            let _ = writeln!(text, "}} {value}");
+        };
         let sample = &self.sample;
         match row {
             0..GAUGES => {
-                let value = sample.gauges[row].or(self.measured[row]);
-                value.map(|value| ([""; 3], value)).into_iter().collect()
+                if let Some(value) = sample.gauges[row].or(self.measured[row]) {
+                    series(&[], value);
+                }
             }
-            VERSION | PHASE => {
-                let text = if row == VERSION {
-                    &sample.version
-                } else {
-                    &sample.phase
-                };
-                text.iter()
-                    .map(|text| ([text.as_str(), "", ""], 1))
-                    .collect()
-            }
-            _ => sample
-                .conditions
-                .iter()
-                .map(|labels| (*labels, 1))
-                .collect(),
+            VERSION => sample.version.iter().for_each(|text| series(&[text], 1)),
+            PHASE => sample.phase.iter().for_each(|text| series(&[text], 1)),
+            _ => sample.conditions.iter().for_each(|all| series(all, 1)),
         }
     }
 }
 
-/// All objects, by UID. Clones share them.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Objects(Arc<Mutex<HashMap<String, Object>>>);
+/// All objects, by UID.
+#[derive(Debug, Default)]
+pub(crate) struct Objects(Mutex<HashMap<String, Object>>);
 
 impl Objects {
     fn lock(&self) -> MutexGuard<'_, HashMap<String, Object>> {
@@ -176,12 +175,12 @@ impl Objects {
     }
 
     pub(crate) fn seen(&self, kind: &'static str, metadata: &ObjectMeta, sample: Sample) {
+        // The API server admits no name that would have to be escaped.
+        let [uid, namespace, name] = [&metadata.uid, &metadata.namespace, &metadata.name]
+            .map(|text| text.as_deref().unwrap_or_default());
         let mut objects = self.lock();
-        let object = objects.entry(metadata.uid.clone().unwrap_or_default());
-        let object = object.or_insert_with(|| Object {
-            kind,
-            namespace: metadata.namespace.clone().unwrap_or_default(),
-            name: metadata.name.clone().unwrap_or_default(),
+        let object = objects.entry(uid.to_owned()).or_insert_with(|| Object {
+            labels: format!(r#"kind="{kind}",namespace="{namespace}",name="{name}""#),
             ..Object::default()
         });
         object.sample = sample;
@@ -197,27 +196,17 @@ impl Objects {
     pub(super) fn forget(&self, uid: &str) {
         self.lock().remove(uid);
     }
-}
 
-impl Collector for Objects {
-    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+    /// Appends all series. A registry would keep each of them as a value with labels of its own.
+    pub(super) fn encode(&self, text: &mut String) {
         let objects = self.lock();
-        let mut labels: Vec<(&str, &str)> = Vec::new();
-        for (row, (name, further, help)) in OBJECT_METRICS.into_iter().enumerate() {
-            let mut metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        text.reserve(objects.len() * BYTES_PER_OBJECT);
+        for (row, (name, _, help)) in OBJECT_METRICS.into_iter().enumerate() {
+            text.extend(["# HELP seedbed_", name, " ", help, ".\n"]);
+            text.extend(["# TYPE seedbed_", name, " gauge\n"]);
             for object in objects.values() {
-                for (values, value) in object.series(row) {
-                    labels.clear();
-                    labels.extend([
-                        ("kind", object.kind),
-                        ("namespace", object.namespace.as_str()),
-                        ("name", object.name.as_str()),
-                    ]);
-                    labels.extend(further.iter().copied().zip(values));
-                    metric.encode_family(&labels)?.encode_gauge(&value)?;
-                }
+                object.encode(row, text);
             }
         }
-        Ok(())
     }
 }
