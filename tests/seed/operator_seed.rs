@@ -10,6 +10,7 @@ mod founding;
 mod hostile;
 mod lifetime;
 mod memory;
+mod metrics;
 mod moves;
 mod publication;
 mod repair;

@@ -34,6 +34,7 @@ pub mod network;
 pub mod packages;
 pub mod process;
 pub mod progress;
+pub mod prometheus;
 pub mod release;
 pub mod rootfs;
 pub mod s3;

@@ -87,11 +87,22 @@ impl Release {
 
     /// Installs the chart for existing namespaces. `values` are more arguments for helm.
     pub fn install(access: &Access, watched: &[&str], values: &[&str]) -> Result<Self> {
+        // Never pulled, because the replicas are processes.
+        let image = ["--set", "image.repository=registry.example.net/seedbed"];
+        let chart = checkout().join("charts/seedbed");
+        Self::install_from(access, &chart, watched, &[&image, values].concat())
+    }
+
+    /// The same with any chart, and its own image.
+    pub fn install_from(
+        access: &Access,
+        chart: &Path,
+        watched: &[&str],
+        values: &[&str],
+    ) -> Result<Self> {
         let watched = format!("watchNamespaces={{{}}}", watched.join(","));
-        let mut helm = helm(access, "install", &checkout().join("charts/seedbed"))?;
+        let mut helm = helm(access, "install", chart)?;
         helm.args(["--create-namespace", "--set", &watched])
-            // Never pulled, because the replicas are processes.
-            .args(["--set", "image.repository=registry.example.net/seedbed"])
             .args(values);
         progress::output(&mut helm)?;
         Self::read(access, FIRST_PORT)
@@ -225,6 +236,11 @@ impl Replica {
     /// Its process, to stop or kill it, or to see its log.
     pub fn process(&self) -> &Process {
         &self.process
+    }
+
+    /// Where it serves its health endpoints, in the seed's network namespace.
+    pub fn health(&self) -> SocketAddr {
+        self.health
     }
 
     /// What one of its endpoints (`/healthz`, `/readyz`, `/metrics`) answers; an error unless the
