@@ -1,5 +1,8 @@
 //! The chart with the real helm: what it renders, and what it does in a real API server.
 
+mod gitops;
+mod monitoring;
+mod optional;
 mod protection;
 mod release;
 
@@ -353,6 +356,9 @@ fn values_are_strict() {
         "healthPort=80",
         "crds.keep=maybe",
         "admissionPolicy.enabled=maybe",
+        "monitoring.enabled=true",
+        "networkPolicy.metricsFrom=prometheus",
+        "aggregatedRoles.enabled=maybe",
         "resources.limit.memory=1Gi",
         "serviceAccount.create=true",
     ];

@@ -2,9 +2,6 @@ apiVersion: v1
 kind: Namespace
 metadata:
   name: clusters
-  annotations:
-    argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    kustomize.toolkit.fluxcd.io/prune: disabled
 ---
 apiVersion: argoproj.io/v1alpha1
 kind: Application

@@ -252,6 +252,7 @@ async fn install_upgrade_uninstall(seed: &Seed) -> Result<()> {
     let made =
         release.names("deployments,roles,rolebindings,serviceaccounts,poddisruptionbudgets")?;
     ensure!(made.len() == 7, "{made:?}");
+    super::optional::check(&release)?;
     super::protection::check(&release)?;
     release.helm(&["uninstall", "sb"])?;
     let policies = "validatingadmissionpolicies,validatingadmissionpolicybindings";

@@ -3,7 +3,6 @@ kind: Namespace
 metadata:
   name: clusters
   annotations:
-    argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
 ---
 apiVersion: v1
@@ -19,6 +18,7 @@ metadata:
 spec:
   url: oci://registry.example.net/charts/seedbed
   ref: {tag: 0.1.0}
+  layerSelector: {mediaType: application/vnd.cncf.helm.chart.content.v1.tar+gzip, operation: copy}
   interval: 1h
 ---
 apiVersion: helm.toolkit.fluxcd.io/v2
