@@ -30,6 +30,7 @@ mod user_data;
 
 mod adoption;
 mod agent;
+mod alerts;
 mod any_order;
 mod baseline;
 mod bring_up;

@@ -4,18 +4,20 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
 use seedbed::objects::names::ANNOTATION_MEMBER;
 use serde_json::{Value, json};
 use testbed::machine::Machine;
+use testbed::prometheus::Prometheus;
 use testbed::s3::S3;
 use testbed::stage::{NAMESPACE, SEED};
 use testbed::wait::block_until;
 use testbed::{packages, progress};
 
+use crate::alerts;
 use crate::cluster::Cluster;
 use crate::in_place::begin;
 use crate::reprovision::{edit, wait_idle};
@@ -25,9 +27,12 @@ const LIMIT: Duration = Duration::from_secs(10 * 60);
 
 #[test]
 fn a_lost_quorum_is_repaired_with_one_command_and_the_old_members_join_again() {
+    packages::ensure(&[packages::BACKUPS, packages::PROMETHEUS].concat()).unwrap();
     stage::run(|stage: &MachineStage| {
         let operator = stage.operator("seedbed-0")?;
         let (cluster, machines) = begin(stage, "rescue")?;
+        // This test has the failures that alerts are about, and one more cluster would take minutes.
+        let prometheus = Prometheus::start(stage.access(), operator.health())?;
         let (lost, survivor) = (&machines[..2], &machines[2]);
         let old = cluster.etcd_status()?["clusterID"].clone();
         let written = writes_until_they_die(&cluster, survivor, lost)?;
@@ -38,6 +43,7 @@ fn a_lost_quorum_is_repaired_with_one_command_and_the_old_members_join_again() {
             ensure!(said.contains(&command), "{said}");
             Ok(())
         })?;
+        alerts::wait_for(&prometheus, &cluster, "SeedbedEtcdQuorumLost")?;
         let unapproved = restore(&cluster, &[])
             .err()
             .context("nobody has approved")?;
@@ -73,6 +79,8 @@ fn a_lost_quorum_is_repaired_with_one_command_and_the_old_members_join_again() {
                 machine.name()
             );
         }
+        let (_store, _) = back_up(&cluster)?;
+        alerts::tell_of_a_dead_machine(&prometheus, &cluster, survivor)?;
         operator.process().stop()
     });
 }
@@ -84,19 +92,8 @@ fn a_backup_comes_back_on_running_machines_and_after_the_loss_of_machines_and_se
     stage::run(|stage: &MachineStage| {
         let operator = stage.operator("seedbed-0")?;
         let (cluster, machines) = begin(stage, "backed-up")?;
-        let s3 = S3::start(&stage.state, stage.access().netns(), (SEED, 9000).into())?;
-        let file = stage.state.join("identity.txt").display().to_string();
-        progress::output(Command::new("age-keygen").args(["-o", &file]))?;
-        let recipient = progress::output(Command::new("age-keygen").args(["-y", &file]))?;
-        let mut secret = s3.secret();
-        secret["metadata"]["namespace"] = json!(NAMESPACE);
-        stage.apply_object(&secret)?;
-        let backup =
-            json!({"schedule": "0 0 29 2 *", "s3": s3.spec(), "recipients": [recipient.trim()]});
-        edit(
-            &cluster,
-            &json!({"op": "add", "path": "/spec/backup", "value": backup}),
-        )?;
+        let (s3, file) = back_up(&cluster)?;
+        let secret = credentials(&s3);
         let token = ["-n", "kube-system", "secret", "bootstrap-token-abcdef"];
         cluster.kubectl(&["-n", "kube-system", "create", "secret", "generic", token[3]])?;
         cluster.kubectl(&["create", "configmap", "saved"])?;
@@ -174,6 +171,33 @@ fn a_backup_comes_back_on_running_machines_and_after_the_loss_of_machines_and_se
         all_have(&cluster, &machines, &saved)?;
         operator.process().stop()
     });
+}
+
+/// Turns backups on. Returns their store, and the file with the identity that opens them.
+fn back_up(cluster: &Cluster<'_>) -> Result<(S3, String)> {
+    // Tests share a stage, and the port names the store's folder.
+    static PORT: AtomicU16 = AtomicU16::new(9100);
+    let stage = cluster.stage;
+    let address = (SEED, PORT.fetch_add(1, Ordering::Relaxed)).into();
+    let s3 = S3::start(&stage.state, stage.access().netns(), address)?;
+    let file = stage.state.join(format!("{}-identity.txt", cluster.name));
+    let file = file.display().to_string();
+    progress::output(Command::new("age-keygen").args(["-o", &file]))?;
+    let recipient = progress::output(Command::new("age-keygen").args(["-y", &file]))?;
+    stage.apply_object(&credentials(&s3))?;
+    let backup =
+        json!({"schedule": "0 0 29 2 *", "s3": s3.spec(), "recipients": [recipient.trim()]});
+    edit(
+        cluster,
+        &json!({"op": "add", "path": "/spec/backup", "value": backup}),
+    )?;
+    Ok((s3, file))
+}
+
+fn credentials(s3: &S3) -> Value {
+    let mut secret = s3.secret();
+    secret["metadata"]["namespace"] = json!(NAMESPACE);
+    secret
 }
 
 /// Waits until a restore says this.
