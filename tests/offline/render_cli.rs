@@ -148,10 +148,10 @@ fn examples() -> Vec<PathBuf> {
     let entries = std::fs::read_dir(example("")).expect("examples");
     let mut paths: Vec<_> = entries.map(|entry| entry.expect("entry").path()).collect();
     let is_control_plane = |path: &PathBuf| {
-        let text = std::fs::read_to_string(path).expect("example");
+        let text = || std::fs::read_to_string(path).expect("example");
         path.extension()
             .is_some_and(|extension| extension == "yaml")
-            && text.contains("kind: ControlPlane")
+            && text().contains("kind: ControlPlane")
     };
     paths.retain(is_control_plane);
     paths.sort();
