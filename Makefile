@@ -2,6 +2,7 @@
 
 .DEFAULT_GOAL := help
 .PHONY: help build dist demo test fuzz soak bench
+target := $(or $(CARGO_TARGET_DIR),target)
 
 help: ## list all targets
 	@sed -n 's/^\([a-z]*\):.*## /\1\t/p' Makefile | expand -t 10
@@ -9,8 +10,8 @@ help: ## list all targets
 build: ## build the release binary, target/release/seedbed
 	build/release.sh
 
-dist: build ## pack binaries, image, chart, SBOM and checksums into target/dist; IMAGE=REPOSITORY is what the chart pulls
-	build/package.sh $${CARGO_TARGET_DIR:-target}/release/seedbed $${CARGO_TARGET_DIR:-target}/dist $(IMAGE)
+dist: $(if $(SEEDBED_PROGRAM),,build) ## pack a release into target/dist; IMAGE=REPOSITORY is what its chart pulls
+	build/package.sh "$(or $(SEEDBED_PROGRAM),$(target)/release/seedbed)" "$(or $(DIST),$(target)/dist)" "$(IMAGE)"
 
 demo: ## run a three-node control plane on this machine; ARGS=--upgrade lets you upgrade it, ARGS=--once ends by itself
 	@tests/testbed/prerequisites.sh

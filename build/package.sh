@@ -8,22 +8,26 @@ fail() {
     exit 1
 }
 
-program=$(realpath "$1") out=$(realpath -m "$2") repository=${3:-}
+program=$(realpath "$1") folder=$(realpath -m "$2") repository=${3:-}
 cd "$(dirname "$0")/.."
 for tool in cargo dpkg-query helm jq umoci; do
     command -v "$tool" >/dev/null || fail "$tool is missing; install it, see docs/releasing.md"
 done
-[[ $repository =~ ^[a-z0-9._:/-]*$ ]] || fail "IMAGE is $repository; use a repository such as registry.example.net/seedbed"
-[ -z "$(ls -A "$out" 2>/dev/null)" ] || fail "$out is not empty; remove it"
+[[ $repository =~ ^([a-z0-9.-]+(:[0-9]+)?(/[a-z0-9._-]+)+)?$ ]] ||
+    fail "IMAGE is $repository; use a repository without a tag, such as registry.example.net/seedbed"
 version=$("$program" --version | cut -d' ' -f2)
 name=seedbed-$version-linux-$(dpkg --print-architecture)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-mkdir -p "$out" "$work/cli"
 umask 022
+mkdir "$work/cli"
+# The files get to their folder once all are complete.
+out=$work/dist
+mkdir -p "$out" "$folder"
 
 pack() { # folder, archive
-    tar --sort=name --owner=0 --group=0 --numeric-owner --auto-compress -C "$1" -cf "$2" .
+    # Without an entry for the folder itself, which would change the mode of the one that it is unpacked in.
+    (cd "$1" && tar --sort=name --owner=0 --group=0 --numeric-owner --auto-compress -cf "$2" -- *)
 }
 
 install -m 0755 "$program" "$work/cli/seedbed"
@@ -46,7 +50,7 @@ pack "$work/oci" "$out/$name.oci.tar"
 cp -r charts/seedbed "$work/chart"
 [ -z "$repository" ] ||
     sed -i -e "s|^  repository: \"\"|  repository: $repository|" -e '/No image is published/d' "$work/chart/values.yaml"
-helm package "$work/chart" --destination "$out"
+helm package "$work/chart" --destination "$out" >/dev/null
 
 # A scanner finds nothing in a stripped program without a package database, and too much in Cargo.lock.
 {
@@ -62,3 +66,5 @@ helm package "$work/chart" --destination "$out"
 
 cd "$out"
 sha256sum seedbed-* >SHA256SUMS
+mv ./* "$folder"
+ls "$folder"

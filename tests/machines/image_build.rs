@@ -189,6 +189,8 @@ fn the_image_is_pinned_and_runs_as_nobody() {
         .collect();
     assert_eq!(stages.len(), 2, "one stage builds, the other runs");
     assert!(stages[0].starts_with(&format!("rust:{channel}-slim-bookworm ")));
+    let workflow = read(".github/workflows/release.yaml");
+    assert!(workflow.contains(&format!("container: rust:{channel}-bookworm\n")));
     assert!(instructions.contains(&"USER 65532:65532".to_owned()));
     // The chart sets no IDs, so that clusters can assign their own instead of the image's.
     let chart = read("charts/seedbed/templates/deployment.yaml");

@@ -1,6 +1,8 @@
 //! The release build, for `make soak`: it compiles everything again with link-time optimization, which takes a quarter of an
 //! hour.
 
+mod published;
+
 use std::path::{Path, PathBuf};
 use std::process::Command;
 

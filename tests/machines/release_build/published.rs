@@ -1,0 +1,136 @@
+//! What users get publishes a control plane, outside the checkout: the files of `make dist`, and `cargo install --git`.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
+use testbed::network::Network;
+use testbed::packages::{self, Program};
+use testbed::release::{self, Release};
+use testbed::stage::{NAMESPACE, SEED, condition_of};
+use testbed::wait::{LIMIT, block_until};
+use testbed::{Component, Seed, StateDir, build, example, progress, seed};
+
+use crate::image_build::root;
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+const IMAGE: &str = "registry.example.net:5000/team/seedbed";
+
+fn shell(folder: &Path, script: &str) -> Result<String> {
+    let mut bash = Command::new("bash");
+    progress::output(
+        bash.current_dir(folder)
+            .args(["-euo", "pipefail", "-c", script]),
+    )
+}
+
+/// Installs the chart in a new seed, runs the program as its Deployment would, and applies a ControlPlane. Returns the
+/// Deployment's image.
+fn publishes(chart: &Path, program: &Path) -> Result<Value> {
+    let state = StateDir::for_test("published")?;
+    let network = Network::create(&state)?;
+    let options = seed::Options {
+        netns: Some(network.attach("seed", SEED)?),
+        ..seed::Options::default()
+    };
+    let seed = Seed::start_blocking(&state, &options)?;
+    let kubectl = |arguments: &[&str]| progress::output(seed.kubectl()?.args(arguments));
+    kubectl(&["create", "namespace", NAMESPACE])?;
+    let release = Release::install_from(&seed, chart, &[NAMESPACE], &[])?;
+    let operator = release.start(program, "seedbed-0")?;
+    let file = state.join("cluster.json").display().to_string();
+    std::fs::write(&file, example::control_plane("prod")?.to_string())?;
+    block_until("the definitions", LIMIT, || {
+        kubectl(&["apply", "-f", &file])
+    })?;
+    let ours = format!("/apis/seedbed.dev/v1alpha1/namespaces/{NAMESPACE}");
+    block_until("the machine configs", LIMIT, || {
+        operator.process().check()?;
+        let object = seed.get(&format!("{ours}/controlplanes/prod"))?;
+        let published = condition_of(&object, "MachineConfigsPublished");
+        ensure!(
+            published == Some("True"),
+            "{}",
+            operator.process().log_tail()
+        );
+        Ok(())
+    })?;
+    let secret = seed.get(&format!("/api/v1/namespaces/{NAMESPACE}/secrets/prod-cp-1"))?;
+    ensure!(secret["data"]["value"].is_string());
+    operator.process().stop()?;
+    let apps = format!("/apis/apps/v1/namespaces/{}", release::NAMESPACE);
+    let mut deployment = seed.get(&format!("{apps}/deployments/seedbed"))?;
+    Ok(deployment["spec"]["template"]["spec"]["containers"][0]["image"].take())
+}
+
+/// Builds the release, unless `SEEDBED_PROGRAM` names a program to pack.
+#[test]
+fn the_files_of_a_release_publish_a_control_plane() -> Result<()> {
+    packages::ensure(&["jq", "umoci"].map(|name| Program {
+        name,
+        package: name,
+    }))?;
+    let folder = tempfile::tempdir()?;
+    let folder = folder.path();
+    let helm = build::ensure(Component::Helm)?;
+    let path = format!("{}:{}", helm.display(), std::env::var("PATH")?);
+    let mut make = Command::new("make");
+    make.current_dir(root())
+        .env("PATH", path)
+        .env("DIST", folder);
+    progress::output(make.args(["dist", &format!("IMAGE={IMAGE}")]))?;
+
+    let checked = shell(folder, "sha256sum --check SHA256SUMS")?;
+    assert_eq!(checked.lines().count(), 4, "{checked}");
+    let cli = shell(folder, "tar -xf *.tar.gz && ./kubectl-seedbed --version")?;
+    ensure!(cli.trim().ends_with(VERSION), "{cli}");
+
+    let listed = shell(folder, "jq --raw-output '.components[].purl' *.cdx.json")?;
+    for wanted in ["cargo/kube@", "cargo/aws-lc-sys@", "deb/debian/libc6@"] {
+        ensure!(listed.contains(&format!("pkg:{wanted}")), "{listed}");
+    }
+    ensure!(!listed.contains("/proptest@"), "only tests use it");
+
+    let unpack = format!(
+        "mkdir oci && tar -xf *.oci.tar -C oci && umoci unpack --image oci:{VERSION} image"
+    );
+    shell(folder, &unpack)?;
+    let config: Value = serde_json::from_slice(&std::fs::read(folder.join("image/config.json"))?)?;
+    let process = &config["process"];
+    assert_eq!(
+        process["args"],
+        json!(["/usr/local/bin/seedbed", "operator"])
+    );
+    assert_eq!(process["user"]["uid"], 65532);
+    let inside = "chroot --userspec=65532:65532 image/rootfs /usr/local/bin/seedbed --version";
+    ensure!(shell(folder, inside)?.trim().ends_with(VERSION));
+
+    let chart = folder.join(format!("seedbed-{VERSION}.tgz"));
+    let image = publishes(&chart, &folder.join("image/rootfs/usr/local/bin/seedbed"))?;
+    assert_eq!(image, format!("{IMAGE}:{VERSION}"));
+    Ok(())
+}
+
+/// Installs the last commit. Not optimized: the other tests do that, and this one is about what the repository holds.
+#[test]
+fn cargo_installs_a_program_that_publishes_a_control_plane() -> Result<()> {
+    let folder = tempfile::tempdir()?;
+    let (folder, clone) = (folder.path(), folder.path().join("clone"));
+    progress::output(Command::new("git").arg("clone").arg(root()).arg(&clone))?;
+    // Cargo reads no rust-toolchain.toml of what it installs.
+    let toolchain = std::fs::read_to_string(clone.join("rust-toolchain.toml"))?;
+    let toolchain = toolchain.split('"').nth(1).context("no channel")?;
+    // Always the same, so that only the first run builds all dependencies.
+    let target = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("install");
+    let mut cargo = Command::new("cargo");
+    cargo
+        .current_dir(folder)
+        .env("RUSTUP_TOOLCHAIN", toolchain)
+        .env("CARGO_TARGET_DIR", target)
+        .args(["install", "--debug", "--locked", "--root", ".", "--git"])
+        .args([&format!("file://{}", clone.display()), "seedbed"]);
+    progress::run("cargo install", &cargo, &folder.join("install.log"))?;
+    let chart = clone.join("charts/seedbed");
+    publishes(&chart, &folder.join("bin/seedbed")).map(drop)
+}
