@@ -5,18 +5,10 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::documents::{Document, only};
+use super::documents::{CLUSTER, CONTROL_PLANE, Document, only};
 use super::error::ImportError;
 use crate::crd::{ContentSource, KeySelector, MachineConfig, MachineConfigFormat, MachineFileSpec};
 use crate::domain::show;
-
-pub(super) const KIND: &str = "KubeadmControlPlane";
-pub(super) const VERSIONS: &[&str] = &[
-    "controlplane.cluster.x-k8s.io/v1beta2",
-    "controlplane.cluster.x-k8s.io/v1beta1",
-];
-/// The kind that has the endpoint and the networks.
-pub(super) const CLUSTER: &str = "Cluster";
 
 /// Fields of a Cluster, and where its controllers put them in the ClusterConfiguration.
 const RANGES: [(&str, &str); 2] = [("pods", "podSubnet"), ("services", "serviceSubnet")];
@@ -62,12 +54,12 @@ pub(super) fn unpack(
     documents: &mut Vec<Document>,
     notes: &mut Vec<String>,
 ) -> Result<Option<MachineConfig>, ImportError> {
-    let Some(whole) = only(documents, KIND)? else {
+    let Some(whole) = only(documents, CONTROL_PLANE)? else {
         return Ok(None);
     };
     let mut rest = Document {
         place: whole.place.clone(),
-        kind: KIND,
+        kind: CONTROL_PLANE,
         fields: whole.fields["spec"].clone(),
     };
     let mut take = |name: &str| {

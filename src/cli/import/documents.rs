@@ -5,19 +5,28 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::error::ImportError;
-use super::{cluster_api, left_out, v1beta3};
+use super::{left_out, v1beta3};
 use crate::bounds::Bound;
 use crate::domain::{UnknownField, list_items, unknown_fields, untrusted};
 use crate::yaml;
 
+pub(super) const CONTROL_PLANE: &str = "KubeadmControlPlane";
+/// The kind of Cluster API that has the endpoint and the networks.
+pub(super) const CLUSTER: &str = "Cluster";
 const V1BETA3: &str = "kubeadm.k8s.io/v1beta3";
 const KUBEADM: &[&str] = &["kubeadm.k8s.io/v1beta4", V1BETA3];
 
 /// Kinds that are translated, with the supported versions.
 const KINDS: [(&str, &[&str]); 7] = [
-    (cluster_api::KIND, cluster_api::VERSIONS),
     (
-        cluster_api::CLUSTER,
+        CONTROL_PLANE,
+        &[
+            "controlplane.cluster.x-k8s.io/v1beta2",
+            "controlplane.cluster.x-k8s.io/v1beta1",
+        ],
+    ),
+    (
+        CLUSTER,
         &["cluster.x-k8s.io/v1beta2", "cluster.x-k8s.io/v1beta1"],
     ),
     ("InitConfiguration", KUBEADM),
@@ -172,7 +181,7 @@ fn configuration(
     }
     let place = format!("{place}, {kind}");
     // Many projects have a kind of this name.
-    let is_foreign = kind == cluster_api::CLUSTER && !given.starts_with("cluster.x-k8s.io/");
+    let is_foreign = kind == CLUSTER && !given.starts_with("cluster.x-k8s.io/");
     let Some((kind, versions)) = KINDS
         .into_iter()
         .find(|(known, _)| *known == kind && !is_foreign)

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::defaults::{Defaults, component_configurations, difference, empty, machine};
-use super::documents::{Document, all, documents, only, typed};
+use super::documents::{CLUSTER, Document, all, documents, only, typed};
 use super::error::ImportError;
 use super::kubeadm::{
     ApiEndpoint, ClusterConfiguration, Etcd, InitConfiguration, JoinConfiguration, Networking,
@@ -59,10 +59,7 @@ pub fn translate(input: &[u8], name: Option<&str>) -> Result<Translation, Import
     let mut notes = Vec::new();
     let mut documents = documents(&text, &mut notes)?;
     let machine_config = cluster_api::unpack(&mut documents, &mut notes)?;
-    if documents
-        .iter()
-        .all(|document| document.kind == cluster_api::CLUSTER)
-    {
+    if documents.iter().all(|document| document.kind == CLUSTER) {
         return Err(ImportError::Nothing);
     }
     let mut control_plane = control_plane(&documents, name, &mut notes)?;
