@@ -166,6 +166,10 @@ async fn examine(
 }
 
 impl Adopt {
+    pub(super) fn has_manifest(&self) -> bool {
+        !self.files.is_empty()
+    }
+
     fn confirm(&self, question: &str) -> Result<()> {
         match self.yes || matches!(&*ask(&format!("{question} [y/N]"))?, "y" | "Y" | "yes") {
             true => Ok(()),

@@ -170,7 +170,9 @@ fn answer(title: &Title, mut served: Vec<Served>, secrets: &[Secret]) -> Answer 
     let mut stored: Vec<(Timestamp, String)> = secrets.iter().flat_map(expiries).collect();
     stored.sort();
     let stored = stored.into_iter();
-    let stored: Vec<Served> = stored.map(|(expires, name)| (Some(expires), name)).collect();
+    let stored: Vec<Served> = stored
+        .map(|(expires, name)| (Some(expires), name))
+        .collect();
     let mut text = Text::default();
     text.push(&format!(
         "{title}\nCertificates that machines serve expire:\n{}Certificates in Secrets expire:\n{}",

@@ -7,11 +7,10 @@ mod drawings;
 mod fleet;
 mod frame;
 
-use std::collections::HashMap;
 use std::error::Error;
 use std::io::Write;
 use std::net::Ipv4Addr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::{Path, Request, State};
@@ -22,18 +21,13 @@ use clap::Args;
 use http::header::{self, HeaderValue};
 use http::uri::Authority;
 use http::{HeaderName, StatusCode};
+use maud::Markup;
 use tokio::net::TcpListener;
-use tokio::task::JoinHandle;
 
 use self::frame::Frame;
-use super::status::Reader;
+use super::status::{Reader, StatusError};
 use super::{printable, seed};
-use crate::bounds::Bound;
 use crate::domain::dns_subdomain;
-use crate::runtime::{listen, shutdown};
-
-/// Most pages that are being read for browsers that have not come back yet.
-const MOST_PENDING: usize = 16;
 
 /// No inline script or style runs, nothing comes from elsewhere, and no other site can embed or keep the page.
 const HEADERS: [(HeaderName, &str); 4] = [
@@ -61,15 +55,11 @@ pub(super) struct Dashboard {
     port: u16,
 }
 
-/// Namespace and name of a ControlPlane; `None` is the fleet.
-type Subject = Option<(String, String)>;
 type Page = (StatusCode, Html<String>);
 
 struct Site {
     reader: Reader,
     frame: Frame,
-    /// Reads that have outlasted their request. A slow seed would otherwise never get a page through.
-    pending: Mutex<HashMap<Subject, JoinHandle<Page>>>,
 }
 
 pub(super) async fn dashboard(args: Dashboard, out: &mut impl Write) -> Result<(), Box<dyn Error>> {
@@ -79,7 +69,9 @@ pub(super) async fn dashboard(args: Dashboard, out: &mut impl Write) -> Result<(
     let port = args.port;
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await;
     let listener = listener.map_err(|why| {
-        format!("cannot listen on 127.0.0.1:{port}: {why}; choose another --port, or 0 for a free one")
+        format!(
+            "cannot listen on 127.0.0.1:{port}: {why}; choose another --port, or 0 for a free one"
+        )
     })?;
     let site = Site {
         reader,
@@ -87,28 +79,39 @@ pub(super) async fn dashboard(args: Dashboard, out: &mut impl Write) -> Result<(
             server: seed::server().await?,
             namespace,
         },
-        pending: Mutex::default(),
     };
-    let stop = shutdown::on_signal()?;
-    writeln!(out, "Serving http://{}/ until you press Ctrl-C", listener.local_addr()?)?;
+    writeln!(
+        out,
+        "Serving http://{}/ until you press Ctrl-C",
+        listener.local_addr()?
+    )?;
     out.flush()?;
-    Ok(listen::serve(listener, router(site), None, stop).await?)
+    // Not the server of the operator's port, whose limits are too tight for a slow seed, and for the cookies of localhost.
+    Ok(axum::serve(listener, router(site)).await?)
 }
 
 fn router(site: Site) -> Router {
     let file = |kind: &'static str, text: &'static str| {
         get(move || async move { ([(header::CONTENT_TYPE, kind)], text) })
     };
-    let of_fleet = async |State(site): State<Arc<Site>>| site.answer(None).await;
-    let of_cluster = async |State(site): State<Arc<Site>>, Path(names): Path<(String, String)>| {
-        site.answer(Some(names)).await
-    };
     Router::new()
         .route("/", get(of_fleet))
         .route("/clusters/{namespace}/{name}", get(of_cluster))
-        .route("/style.css", file("text/css", include_str!("dashboard/style.css")))
-        .route("/live.js", file("text/javascript", include_str!("dashboard/live.js")))
-        .route("/icon.svg", file("image/svg+xml", include_str!("dashboard/icon.svg")))
+        .route(
+            "/style.css",
+            file(
+                "text/css; charset=utf-8",
+                include_str!("dashboard/style.css"),
+            ),
+        )
+        .route(
+            "/live.js",
+            file("text/javascript", include_str!("dashboard/live.js")),
+        )
+        .route(
+            "/icon.svg",
+            file("image/svg+xml", include_str!("dashboard/icon.svg")),
+        )
         .fallback(async |State(site): State<Arc<Site>>| {
             site.notice(StatusCode::NOT_FOUND, "There is no such page.")
         })
@@ -125,60 +128,49 @@ async fn guard(request: Request, next: Next) -> Response {
     };
     let host = request.headers().get(header::HOST);
     let host = host.and_then(|host| Authority::try_from(host.as_bytes()).ok());
-    let mut response = if host.as_ref().is_some_and(is_local) && request.uri().authority().is_none_or(is_local) {
-        next.run(request).await
-    } else {
-        let why = "this page is served only as 127.0.0.1 or localhost\n";
-        (StatusCode::FORBIDDEN, why).into_response()
-    };
+    let mut response =
+        if host.as_ref().is_some_and(is_local) && request.uri().authority().is_none_or(is_local) {
+            next.run(request).await
+        } else {
+            let why = "this page is served only as 127.0.0.1 or localhost\n";
+            (StatusCode::FORBIDDEN, why).into_response()
+        };
     let headers = HEADERS.map(|(name, value)| (name, HeaderValue::from_static(value)));
     response.headers_mut().extend(headers);
     response
 }
 
+async fn of_fleet(State(site): State<Arc<Site>>) -> Page {
+    let found = site.reader.fleet(site.frame.namespace.as_deref()).await;
+    site.answer(found.map(|found| fleet::page(&site.frame, &found)))
+}
+
+async fn of_cluster(
+    State(site): State<Arc<Site>>,
+    Path((namespace, name)): Path<(String, String)>,
+) -> Page {
+    let scope = site.frame.namespace.as_ref();
+    // Both become part of a path of the seed's API.
+    let are_names = dns_subdomain(&namespace).is_ok() && dns_subdomain(&name).is_ok();
+    let found = match are_names && scope.is_none_or(|scope| *scope == namespace) {
+        true => site.reader.one(&name, &namespace).await.transpose(),
+        false => None,
+    };
+    match found {
+        Some(found) => {
+            site.answer(found.map(|found| cluster::page(&site.frame, &found.overview())))
+        }
+        None => site.notice(
+            StatusCode::NOT_FOUND,
+            "There is no such ControlPlane in this fleet.",
+        ),
+    }
+}
+
 impl Site {
-    fn pending(&self) -> MutexGuard<'_, HashMap<Subject, JoinHandle<Page>>> {
-        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    async fn answer(self: Arc<Self>, subject: Subject) -> Page {
-        let begun = self.pending().remove(&subject);
-        let mut reading = begun.unwrap_or_else(|| {
-            let (site, subject) = (Arc::clone(&self), subject.clone());
-            tokio::spawn(async move { site.read(subject).await })
-        });
-        // The connection is closed soon after that.
-        let patience = Bound::HttpConnectionMilliseconds.time() * 2 / 3;
-        if let Ok(Ok(page)) = tokio::time::timeout(patience, &mut reading).await {
-            return page;
-        }
-        let mut pending = self.pending();
-        if pending.len() >= MOST_PENDING {
-            pending.drain().for_each(|(_, reading)| reading.abort());
-        }
-        if !reading.is_finished() {
-            pending.insert(subject, reading);
-        }
-        self.notice(StatusCode::SERVICE_UNAVAILABLE, "Waiting for the seed to answer.")
-    }
-
-    async fn read(&self, subject: Subject) -> Page {
-        let scope = self.frame.namespace.as_deref();
-        let page = match &subject {
-            None => (self.reader.fleet(scope).await).map(|found| Some(fleet::page(&self.frame, &found))),
-            Some((namespace, name))
-                if scope.is_none_or(|scope| scope == namespace)
-                    && dns_subdomain(namespace).is_ok()
-                    && dns_subdomain(name).is_ok() =>
-            {
-                let found = self.reader.one(name, namespace).await;
-                found.map(|found| Some(cluster::page(&self.frame, &found?.overview())))
-            }
-            Some(_) => Ok(None),
-        };
+    fn answer(&self, page: Result<Markup, StatusError>) -> Page {
         match page {
-            Ok(Some(page)) => (StatusCode::OK, Html(printable(&page.0))),
-            Ok(None) => self.notice(StatusCode::NOT_FOUND, "There is no such ControlPlane in this fleet."),
+            Ok(page) => (StatusCode::OK, Html(printable(&page.0))),
             Err(error) => self.notice(StatusCode::BAD_GATEWAY, &error.to_string()),
         }
     }

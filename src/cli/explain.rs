@@ -118,7 +118,12 @@ impl Explained {
             "controlPlaneRollout": of_user.and_then(|user| user.status.as_ref()?.rollout.as_ref()),
         });
         let summary = Some(etcd_cluster::summary(cluster, &status));
-        Self::new(&Title::of(cluster), of_etcd_cluster(cluster, user), summary, data)
+        Self::new(
+            &Title::of(cluster),
+            of_etcd_cluster(cluster, user),
+            summary,
+            data,
+        )
     }
 
     fn unmanaged_etcd(object: &ControlPlane) -> Option<Self> {

@@ -102,6 +102,21 @@ enum Command {
     VirtualIp(crate::virtual_ip::Machine),
 }
 
+impl Command {
+    /// Why `--kubeconfig` and `--context` are wrong here. They would seem to say where the keys go, and be ignored.
+    fn refuses_a_choice(&self) -> Option<&'static str> {
+        match self {
+            Self::Up(_) => {
+                Some("`seedbed up` needs no seed, and writes its kubeconfig into --state")
+            }
+            Self::Adopt(adopt) if adopt.has_manifest() => {
+                Some("`seedbed adopt --file` takes its seed from --seed")
+            }
+            _ => None,
+        }
+    }
+}
+
 /// Parses the command line and runs the command.
 pub fn run() -> ExitCode {
     let Cli { command, seed } = parse(std::env::args_os().collect());
@@ -112,7 +127,7 @@ pub fn run() -> ExitCode {
         }
         _ => ExitCode::FAILURE,
     };
-    let chosen = seed.apply().map_err(Into::into);
+    let chosen = seed.apply(command.refuses_a_choice()).map_err(Into::into);
     let done = chosen.and_then(|()| carry_out(command));
     match done {
         Ok(code) => code,

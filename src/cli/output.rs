@@ -184,7 +184,7 @@ impl Output {
         read: impl AsyncFn() -> Result<Answer, Box<dyn Error>>,
         out: &mut impl Write,
     ) -> Result<ExitCode, Box<dyn Error>> {
-        let mut found = Ok(read().await?);
+        let mut found: Result<Answer, Box<dyn Error>> = Ok(read().await?);
         if !watch {
             return self.print(&found?, out);
         }
@@ -210,7 +210,11 @@ impl Output {
             let began = clock.monotonic();
             found = read().await;
             let took = clock.monotonic().saturating_sub(began);
-            pause = if found.is_ok() { PAUSE.max(took * RESTRAINT) } else { PAUSE };
+            pause = if found.is_ok() {
+                PAUSE.max(took * RESTRAINT)
+            } else {
+                PAUSE
+            };
         }
     }
 
@@ -233,7 +237,9 @@ fn is_screen() -> bool {
 /// Columns and rows.
 fn screen_size() -> (usize, usize) {
     let size = terminal_size_of(io::stdout());
-    size.map_or((80, 24), |(Width(columns), Height(rows))| (columns.into(), rows.into()))
+    size.map_or((80, 24), |(Width(columns), Height(rows))| {
+        (columns.into(), rows.into())
+    })
 }
 
 /// The lines that fit on a screen. The first ones matter most, and would scroll away.
@@ -283,6 +289,9 @@ mod tests {
     #[test]
     fn a_screen_keeps_the_first_lines() {
         assert_eq!(fitted("a\nb\n\n", (80, 24)), "a\nb\n");
-        assert_eq!(fitted("wrapped\nb\nc\nd\n", (4, 5)), "wrapped\nb\n… 2 more lines\n");
+        assert_eq!(
+            fitted("wrapped\nb\nc\nd\n", (4, 5)),
+            "wrapped\nb\n… 2 more lines\n"
+        );
     }
 }

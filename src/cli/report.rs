@@ -22,7 +22,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use self::redact::Redactor;
-use super::status::Reader;
+use super::status::{Reader, nothing_in};
 use super::{printable, reason, seed};
 use crate::crd::{ControlPlane, EtcdCluster, EtcdRestore, NodePool};
 use crate::kube_ext::guarded::Guarded;
@@ -59,7 +59,9 @@ pub(super) async fn report(args: Report, out: &mut impl Write) -> Result<(), Box
     let (client, namespace) = args.scope.connect().await?;
     let now = Clock::system().now();
     let mut bundle = Bundle::new(client)?;
-    bundle.collect(namespace.as_deref(), &args.operator_namespace).await?;
+    bundle
+        .collect(namespace.as_deref(), &args.operator_namespace)
+        .await?;
     let named = || format!("seedbed-report-{}.tar.gz", now.strftime("%Y%m%dT%H%M%SZ")).into();
     let (path, missing) = (args.output.unwrap_or_else(named), bundle.missing.clone());
     let shown = path.display();
@@ -68,7 +70,10 @@ pub(super) async fn report(args: Report, out: &mut impl Write) -> Result<(), Box
     for what in missing {
         writeln!(out, "Left out: {}", printable(&what))?;
     }
-    Ok(writeln!(out, "Wrote {shown}. It has names and addresses: look through it before you share it.")?)
+    Ok(writeln!(
+        out,
+        "Wrote {shown}. It has names and addresses: look through it before you share it."
+    )?)
 }
 
 struct Bundle {
@@ -90,13 +95,25 @@ impl Bundle {
     }
 
     /// Fails only if the control planes cannot be read.
-    async fn collect(&mut self, namespace: Option<&str>, of_operator: &str) -> Result<(), Box<dyn Error>> {
+    async fn collect(
+        &mut self,
+        namespace: Option<&str>,
+        of_operator: &str,
+    ) -> Result<(), Box<dyn Error>> {
         let fleet = Reader::new(self.client.clone()).fleet(namespace).await?;
+        if fleet.is_empty() {
+            self.missing.push(nothing_in(namespace));
+        }
         self.add("status.yaml", json!(fleet.overviews()));
         let seed = self.client.apiserver_version().await;
-        let seed = self.noted("the seed's version", seed).map(|seed| seed.git_version);
+        let seed = self
+            .noted("the seed's version", seed)
+            .map(|seed| seed.git_version);
         let own = env!("CARGO_PKG_VERSION");
-        self.add("versions.yaml", json!({"seedbed": own, "architecture": std::env::consts::ARCH, "seed": seed}));
+        self.add(
+            "versions.yaml",
+            json!({"seedbed": own, "architecture": std::env::consts::ARCH, "seed": seed}),
+        );
         self.objects::<ControlPlane>(namespace).await;
         self.objects::<EtcdCluster>(namespace).await;
         self.objects::<NodePool>(namespace).await;
@@ -127,7 +144,9 @@ impl Bundle {
             let name = found.name_any();
             match found.object {
                 Ok(object) => objects.push(self.redactor.object(json!(*object))),
-                Err(unreadable) => self.missing.push(format!("{plural}/{name}: {}", unreadable.error)),
+                Err(unreadable) => self
+                    .missing
+                    .push(format!("{plural}/{name}: {}", unreadable.error)),
             }
         }
         self.add(&format!("{plural}.yaml"), objects.into());
@@ -135,12 +154,21 @@ impl Bundle {
 
     async fn events(&mut self, namespace: Option<&str>) {
         let api: Api<Event> = seed::api(&self.client, namespace);
-        let ours = format!("involvedObject.apiVersion={}", ControlPlane::api_version(&()));
-        let listed = api.list(&ListParams::default().fields(&ours).limit(MOST_EVENTS)).await;
+        let ours = format!(
+            "involvedObject.apiVersion={}",
+            ControlPlane::api_version(&())
+        );
+        let listed = api
+            .list(&ListParams::default().fields(&ours).limit(MOST_EVENTS))
+            .await;
         let Some(mut listed) = self.noted("events", listed) else {
             return;
         };
-        if listed.metadata.continue_.is_some_and(|token| !token.is_empty()) {
+        if listed
+            .metadata
+            .continue_
+            .is_some_and(|token| !token.is_empty())
+        {
             self.missing.push(format!("events beyond {MOST_EVENTS}"));
         }
         listed.items.sort_by_key(ResourceExt::creation_timestamp);
@@ -170,9 +198,15 @@ impl Bundle {
         }
         for pod in pods {
             let name = pod.name_any();
-            let mut containers = pod.status.iter().flat_map(|one| one.container_statuses.iter().flatten());
+            let mut containers = pod
+                .status
+                .iter()
+                .flat_map(|one| one.container_statuses.iter().flatten());
             let has_restarted = containers.any(|container| container.restart_count > 0);
-            self.add(&format!("operator/{name}.yaml"), json!({"status": pod.status}));
+            self.add(
+                &format!("operator/{name}.yaml"),
+                json!({"status": pod.status}),
+            );
             for previous in [false].into_iter().chain(has_restarted.then_some(true)) {
                 let params = LogParams {
                     previous,
@@ -180,7 +214,10 @@ impl Bundle {
                     limit_bytes: Some(LOG_BYTES),
                     ..LogParams::default()
                 };
-                let file = format!("operator/{name}{}.log", if previous { ".previous" } else { "" });
+                let file = format!(
+                    "operator/{name}{}.log",
+                    if previous { ".previous" } else { "" }
+                );
                 if let Some(log) = self.noted(&file, api.logs(&name, &params).await) {
                     self.add(&file, log.into());
                 }
@@ -205,14 +242,22 @@ impl Bundle {
 }
 
 fn write(path: &Path, files: &[(String, String)], now: Timestamp) -> io::Result<()> {
-    let file = File::options().write(true).create_new(true).mode(0o600).open(path)?;
+    let file = File::options()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(path)?;
     let mut archive = tar::Builder::new(GzEncoder::new(file, Compression::default()));
     for (name, text) in files {
         let mut header = tar::Header::new_gnu();
         header.set_size(text.len() as u64);
         header.set_mode(0o600);
         header.set_mtime(now.as_second().unsigned_abs());
-        archive.append_data(&mut header, format!("seedbed-report/{name}"), text.as_bytes())?;
+        archive.append_data(
+            &mut header,
+            format!("seedbed-report/{name}"),
+            text.as_bytes(),
+        )?;
     }
     archive.into_inner()?.finish().map(drop)
 }
@@ -241,6 +286,9 @@ mod tests {
         assert!(files["operator/seedbed-1.log"].contains("joined with REDACTED"));
         assert!(files["operator/seedbed-1.previous.log"].contains("panicked"));
         let pod = &files["operator/seedbed-1.yaml"];
-        assert!(pod.contains("seedbed:1") && !pod.contains("hunter2"), "{pod}");
+        assert!(
+            pod.contains("seedbed:1") && !pod.contains("hunter2"),
+            "{pod}"
+        );
     }
 }

@@ -15,7 +15,6 @@ use crate::crd::{ControlPlane, EtcdCluster};
 use crate::domain::show;
 use crate::kube_ext::guarded::Guarded;
 use crate::kube_ext::{client, kubeconfig};
-use crate::runtime::metrics::Metrics;
 
 /// A hint for people who have forgotten the namespace.
 const ELSEWHERE: &str = "give --namespace to look in another one";
@@ -23,7 +22,7 @@ const ELSEWHERE: &str = "give --namespace to look in another one";
 /// Why there is no client for the seed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ConnectError {
-    #[error("cannot tell which cluster to ask: {0}; set KUBECONFIG")]
+    #[error("cannot tell which cluster to ask: {0}; set KUBECONFIG, or give --kubeconfig")]
     Config(String),
     #[error("cannot set up a client for the API server: {0}")]
     Client(String),
@@ -39,7 +38,7 @@ impl From<InferConfigError> for ConnectError {
 
 // No doc comment: clap would take it for the help of the program.
 #[derive(Args)]
-#[command(next_help_heading = "Choosing the seed")]
+#[command(next_help_heading = "Global options")]
 pub(super) struct Choice {
     /// Kubeconfig to use. Default: $KUBECONFIG, or else ~/.kube/config.
     #[arg(long, global = true, value_name = "FILE")]
@@ -52,13 +51,16 @@ pub(super) struct Choice {
 
 impl Choice {
     /// A choice that cannot be used is an error: falling back would send the command to another cluster.
-    pub(super) fn apply(self) -> Result<(), String> {
-        if self.kubeconfig.is_some() || self.context.is_some() {
-            let config = load(self.kubeconfig.as_deref(), self.context);
-            let fix = |why| format!("{why}; give another --kubeconfig or --context");
-            kubeconfig::choose(config.map_err(fix)?);
+    pub(super) fn apply(self, refusal: Option<&str>) -> Result<(), String> {
+        if self.kubeconfig.is_none() && self.context.is_none() {
+            return Ok(());
         }
-        Ok(())
+        if let Some(why) = refusal {
+            return Err(format!("{why}; leave out --kubeconfig and --context"));
+        }
+        let config = load(self.kubeconfig.as_deref(), self.context);
+        let fix = |why| format!("{why}; give another --kubeconfig or --context");
+        config.map(kubeconfig::choose).map_err(fix)
     }
 }
 
@@ -107,6 +109,7 @@ impl Unreachable {
         let first: &dyn Error = &error;
         let causes = std::iter::successors(Some(first), |error| (*error).source());
         let why = causes.last().unwrap_or(first).to_string();
+        let why = why.replace("deadline has elapsed", "timed out");
         kube::Error::Service(Box::new(Self { server, why }))
     }
 }
@@ -123,7 +126,7 @@ pub(super) async fn server() -> Result<String, ConnectError> {
 pub(super) async fn connect(namespace: Option<String>) -> Result<(Client, String), ConnectError> {
     let config = kubeconfig::infer().await?;
     let namespace = namespace.unwrap_or_else(|| config.default_namespace.clone());
-    let client = client::unfenced(config, &Metrics::default());
+    let client = client::patient(config);
     let client = client.map_err(|error| ConnectError::Client(super::reason(&error)))?;
     let server = server().await?;
     let naming = tower::service_fn(move |request| {

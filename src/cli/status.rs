@@ -25,8 +25,8 @@ use super::output::{Answer, Output, Text, Tone};
 use super::{plan, seed};
 use crate::conditions::READY;
 use crate::crd::{ControlPlane, EtcdCluster, NodePool};
-use crate::kube_ext::owner;
 use crate::kube_ext::guarded::Guarded;
+use crate::kube_ext::owner;
 use crate::objects::{kept, names};
 use crate::report::Outcome;
 use crate::runtime::clock::Clock;
@@ -94,7 +94,7 @@ pub(super) async fn status(args: Status, out: &mut impl Write) -> Result<ExitCod
     let (reader, namespace) = (Reader::new(client), namespace.as_deref());
     let is_final_text = !args.watch && args.output.is_text();
     let read = async || match args.name.as_deref().zip(namespace) {
-        Some((name, namespace)) => named(&reader, name, namespace).await,
+        Some((name, namespace)) => Box::pin(named(&reader, name, namespace)).await,
         None => {
             let fleet = reader.fleet(namespace).await?;
             match fleet.is_empty() && is_final_text {
@@ -108,8 +108,11 @@ pub(super) async fn status(args: Status, out: &mut impl Write) -> Result<ExitCod
 
 pub(super) fn nothing_in(namespace: Option<&str>) -> String {
     match namespace {
-        Some(namespace) => format!("there are no ControlPlanes in namespace {namespace:?}; {ANYWHERE}"),
-        None => "there are no ControlPlanes in any namespace; check that --context names the seed".to_owned(),
+        Some(namespace) => {
+            format!("there are no ControlPlanes in namespace {namespace:?}; {ANYWHERE}")
+        }
+        None => "there are no ControlPlanes in any namespace; check that --context names the seed"
+            .to_owned(),
     }
 }
 
@@ -131,7 +134,11 @@ fn listed(fleet: &Fleet, namespace: Option<&str>) -> Answer {
     let worst = overviews.iter().map(|one| one.exit_code).max();
     let worst = worst.filter(|_| fleet.unreadable.is_empty());
     let data = json!({"items": overviews, "unreadable": fleet.unreadable});
-    let mut answer = Answer::new(text, data, worst.unwrap_or(Outcome::ActionNeeded.exit_code()));
+    let mut answer = Answer::new(
+        text,
+        data,
+        worst.unwrap_or(Outcome::ActionNeeded.exit_code()),
+    );
     if !io::stdout().is_terminal() {
         answer.progress = fleet.clusters.iter().map(Cluster::progress_lines).collect();
     }
@@ -143,7 +150,11 @@ async fn named(reader: &Reader, name: &str, namespace: &str) -> Result<Answer, B
         Some(cluster) => cluster,
         None => match reader.absent(name.to_owned(), namespace.to_owned()).await {
             deleted @ StatusError::Deleted { .. } => return Err(deleted.into()),
-            absent => return Ok(of_another_kind(&reader.client, name, namespace).await?.ok_or(absent)?),
+            absent => {
+                return Ok(of_another_kind(&reader.client, name, namespace)
+                    .await?
+                    .ok_or(absent)?);
+            }
         },
     };
     cluster.view.secrets = reader.secrets(&cluster.view.control_plane, namespace).await;
@@ -155,7 +166,9 @@ async fn named(reader: &Reader, name: &str, namespace: &str) -> Result<Answer, B
     let pools = overview.node_pools.iter().flatten();
     for pool in pools.filter(|pool| pool.health.needs_a_person()) {
         let (name, state) = (&pool.name, &pool.summary.is);
-        let line = format!("NodePool {name} needs attention ({state}); see seedbed status {name} -n {namespace}\n");
+        let line = format!(
+            "NodePool {name} needs attention ({state}); see seedbed status {name} -n {namespace}\n"
+        );
         text.push("\n");
         text.push_headed(pool.health, &line);
     }
@@ -173,18 +186,29 @@ async fn of_another_kind(
     name: &str,
     namespace: &str,
 ) -> Result<Option<Answer>, Box<dyn Error>> {
-    let (explained, plan, conditions) = match seed::find::<NodePool>(client, namespace, name).await? {
+    let (explained, plan, conditions) = match seed::find::<NodePool>(client, namespace, name)
+        .await?
+    {
         Some(pool) => {
             let conditions = pool.status.as_ref().map(|status| status.conditions.clone());
-            (Explained::node_pool(&pool), plan::View::from(&*pool), conditions)
+            (
+                Explained::node_pool(&pool),
+                plan::View::from(&*pool),
+                conditions,
+            )
         }
         None => {
             let found = seed::find::<EtcdCluster>(client, namespace, name).await?;
-            let Some(etcd) = found.filter(|found| owner::controller_of(&found.metadata).is_none()) else {
+            let Some(etcd) = found.filter(|found| owner::controller_of(&found.metadata).is_none())
+            else {
                 return Ok(None);
             };
             let conditions = etcd.status.as_ref().map(|status| status.conditions.clone());
-            (Explained::etcd_cluster(&etcd, None), plan::View::from(&*etcd), conditions)
+            (
+                Explained::etcd_cluster(&etcd, None),
+                plan::View::from(&*etcd),
+                conditions,
+            )
         }
     };
     let (code, mut text) = (explained.outcome.exit_code(), Text::default());
@@ -195,7 +219,10 @@ async fn of_another_kind(
     }
     let mut conditions = conditions.iter().flatten();
     if let Some(ready) = conditions.find(|one| one.type_ == READY && one.status == "False") {
-        text.push(&format!("\nNot ready ({}): {}\n", ready.reason, ready.message));
+        text.push(&format!(
+            "\nNot ready ({}): {}\n",
+            ready.reason, ready.message
+        ));
     }
     text.push(details);
     Ok(Some(Answer {
@@ -219,7 +246,11 @@ impl Reader {
         Self { client, clock }
     }
 
-    pub(super) async fn one(&self, name: &str, namespace: &str) -> Result<Option<Cluster>, StatusError> {
+    pub(super) async fn one(
+        &self,
+        name: &str,
+        namespace: &str,
+    ) -> Result<Option<Cluster>, StatusError> {
         let control_planes: Api<Guarded<ControlPlane>> =
             Api::namespaced(self.client.clone(), namespace);
         let etcd: Api<Guarded<EtcdCluster>> = Api::namespaced(self.client.clone(), namespace);
@@ -243,7 +274,8 @@ impl Reader {
 
     /// What to say about a ControlPlane that does not exist. Who may not list Secrets learns nothing of copies.
     async fn absent(&self, name: String, namespace: String) -> StatusError {
-        let api: Api<Guarded<PartialObjectMeta<Secret>>> = seed::api(&self.client, Some(&namespace));
+        let api: Api<Guarded<PartialObjectMeta<Secret>>> =
+            seed::api(&self.client, Some(&namespace));
         let params = ListParams::default().labels(&kept::selector::<ControlPlane>(&name));
         let listed = api.list(&params).await.into_iter().flatten();
         let copies = listed.filter(kept::is_sealed).map(|copy| copy.name_any());
@@ -294,7 +326,10 @@ impl Reader {
         let control_planes: Api<Guarded<ControlPlane>> = seed::api(&self.client, namespace);
         let etcd: Api<Guarded<EtcdCluster>> = seed::api(&self.client, namespace);
         let one = ListParams::default().limit(1);
-        control_planes.list(&one).await.map_err(read("the ControlPlanes"))?;
+        control_planes
+            .list(&one)
+            .await
+            .map_err(read("the ControlPlanes"))?;
         etcd.list(&one).await.map_err(read("the EtcdClusters"))?;
         Ok(())
     }

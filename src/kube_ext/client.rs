@@ -21,6 +21,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 const MOST_AT_ONCE: usize = 16;
 /// How long opening a connection may take. By default no other replica leads for 5 s after a write was let through.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
+/// The same for commands, which may be far from the seed, and do not try again.
+const COMMAND_CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a connection may be silent, even for a watch. The controllers end an idle watch after 125 seconds by themselves.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(150);
 
@@ -38,25 +40,31 @@ pub enum RequestError {
 /// A client for commands, for the lease itself and for the start-up check. A command may read all objects of a namespace at
 /// once, and the lease is renewed however much the operator reads.
 pub fn unfenced(config: Config, metrics: &Metrics) -> kube::Result<Client> {
-    build(config, metrics, None)
+    build(config, metrics, None, CONNECT_TIMEOUT)
+}
+
+/// The same with more patience for a connection.
+pub(crate) fn patient(config: Config) -> kube::Result<Client> {
+    build(config, &Metrics::default(), None, COMMAND_CONNECT_TIMEOUT)
 }
 
 /// A client whose writes fail with [`RequestError::NotLeading`] unless this process holds the
 /// lease. Everything that changes objects uses it.
 pub fn fenced(config: Config, metrics: &Metrics, leadership: Leadership) -> kube::Result<Client> {
-    build(config, metrics, Some(leadership))
+    build(config, metrics, Some(leadership), CONNECT_TIMEOUT)
 }
 
 fn build(
     mut config: Config,
     metrics: &Metrics,
     leadership: Option<Leadership>,
+    connect_timeout: Duration,
 ) -> kube::Result<Client> {
     // By default kube retries 429, 503 and 504 up to 15 times within one call, for minutes. The
     // work queue retries visibly instead.
     config.default_retry = false;
     config.cluster_url = server_url(&config);
-    config.connect_timeout = Some(CONNECT_TIMEOUT);
+    config.connect_timeout = Some(connect_timeout);
     // A machine that loses power closes no connection, so silence has to. It is measured from the last request.
     config.read_timeout = Some(SILENCE_TIMEOUT);
     config.reset_reader_on_write = true;

@@ -1,7 +1,13 @@
-//! `seedbed status`: the whole text for every state, and the program against a real API server.
+//! `seedbed status`: the whole text for every state, and the program against a real API server. Also what shows the same
+//! objects: `dashboard` and `report`.
 //! `UPDATE=1 cargo test --test seed status_cli` rewrites the texts.
 
+mod browser;
+mod dashboard;
+mod flags;
+mod fleet;
 mod program;
+mod report;
 mod texts;
 
 use std::collections::BTreeSet;

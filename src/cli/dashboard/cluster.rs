@@ -41,7 +41,7 @@ fn summary(one: &Overview<'_>) -> Markup {
     boot_commands(&one.cluster.view, &report.to_boot, &mut boot);
     html! {
         section.card.(class(one.health)) #summary {
-            p.state { (capitalized(&report.summary.is)) }
+            p.state { (capitalized(&one.state())) }
             dl {
                 dt { "Next" } dd { (capitalized(&report.summary.next)) }
                 @for action in one.actions() { dt { "To do" } dd { b { (capitalized(action)) } } }
@@ -68,7 +68,10 @@ fn rollout(rollout: &Rollout) -> Markup {
 }
 
 fn machines(one: &Overview<'_>) -> Markup {
-    let rows = one.cluster.status().map_or(&[][..], |status| &status.machines);
+    let rows = one
+        .cluster
+        .status()
+        .map_or(&[][..], |status| &status.machines);
     let listed = &one.cluster.view.control_plane.spec.machines;
     let mut domains: BTreeMap<Option<&str>, Vec<Markup>> = BTreeMap::new();
     for spec in listed {
@@ -77,8 +80,14 @@ fn machines(one: &Overview<'_>) -> Markup {
         domain.push(machine(one, &spec.name, Some(spec), row));
     }
     // On their way out.
-    for row in rows.iter().filter(|row| listed.iter().all(|spec| spec.name != row.name)) {
-        domains.entry(None).or_default().push(machine(one, &row.name, None, Some(row)));
+    for row in rows
+        .iter()
+        .filter(|row| listed.iter().all(|spec| spec.name != row.name))
+    {
+        domains
+            .entry(None)
+            .or_default()
+            .push(machine(one, &row.name, None, Some(row)));
     }
     html! {
         div.domains {
@@ -89,12 +98,22 @@ fn machines(one: &Overview<'_>) -> Markup {
     }
 }
 
-fn machine(one: &Overview<'_>, name: &str, spec: Option<&Machine>, row: Option<&MachineStatus>) -> Markup {
+fn machine(
+    one: &Overview<'_>,
+    name: &str,
+    spec: Option<&Machine>,
+    row: Option<&MachineStatus>,
+) -> Markup {
     let status = one.cluster.status();
-    let is_changing = status.and_then(|status| status.rollout.as_ref()?.machine.as_deref()) == Some(name);
+    let is_changing =
+        status.and_then(|status| status.rollout.as_ref()?.machine.as_deref()) == Some(name);
     let holder = status.and_then(|status| status.virtual_ip.as_ref());
     let is_spare = row.is_some_and(|row| row.spare == Some(true));
-    let is_unbooted = one.report.to_boot.iter().any(|unbooted| unbooted.as_str() == name);
+    let is_unbooted = one
+        .report
+        .to_boot
+        .iter()
+        .any(|unbooted| unbooted.as_str() == name);
     let tone = match row.map(|row| (row.api_server_ready, row.node_ready)) {
         _ if is_changing || is_unbooted => Tone::Progressing,
         Some((Some(true), Some(true))) => Tone::Healthy,
@@ -120,7 +139,14 @@ fn etcd(one: &Overview<'_>) -> Markup {
     let Some((health, status)) = one.report.etcd.as_ref().zip(one.cluster.etcd_status()) else {
         let why = match &view.etcd {
             Err(why) => format!("Its EtcdCluster cannot be read: {why}"),
-            _ if view.control_plane.spec.etcd_cluster(&one.title.name).is_none() => "Seedbed does not manage it.".to_owned(),
+            _ if view
+                .control_plane
+                .spec
+                .etcd_cluster(&one.title.name)
+                .is_none() =>
+            {
+                "Seedbed does not manage it.".to_owned()
+            }
             _ => "Not bootstrapped yet.".to_owned(),
         };
         return html! { h2 { "etcd" } p.muted { (why) } };
@@ -138,10 +164,18 @@ fn etcd(one: &Overview<'_>) -> Markup {
 }
 
 fn member(member: &MemberStatus) -> Markup {
-    let size = member.db_size_bytes.map(|bytes| in_words(bytes.unsigned_abs()));
-    let lag = member.lag_entries.filter(|lag| *lag > 0).map(|lag| format!("{lag} entries behind"));
+    let size = member
+        .db_size_bytes
+        .map(|bytes| in_words(bytes.unsigned_abs()));
+    let lag = member
+        .lag_entries
+        .filter(|lag| *lag > 0)
+        .map(|lag| format!("{lag} entries behind"));
     let role = member.role.map(|role| format!("{role:?}"));
-    let facts: Vec<String> = [role, member.version.clone(), size, lag].into_iter().flatten().collect();
+    let facts: Vec<String> = [role, member.version.clone(), size, lag]
+        .into_iter()
+        .flatten()
+        .collect();
     html! {
         li {
             b { (badge(member_tone(member))) (member.name) }
@@ -153,14 +187,22 @@ fn member(member: &MemberStatus) -> Markup {
 }
 
 fn certificates(one: &Overview<'_>) -> Markup {
-    fn lane<'a>(name: &'a str, served: impl IntoIterator<Item = &'a ServedCertificate>) -> Lane<'a> {
+    fn lane<'a>(
+        name: &'a str,
+        served: impl IntoIterator<Item = &'a ServedCertificate>,
+    ) -> Lane<'a> {
         let served = served.into_iter();
         let expiries = served.filter_map(|one| Some((one.expires.parse().ok()?, &*one.name)));
-        Lane { name, expiries: expiries.collect() }
+        Lane {
+            name,
+            expiries: expiries.collect(),
+        }
     }
     let status = one.cluster.status();
     let machines = status.into_iter().flat_map(|status| &status.machines);
-    let mut lanes: Vec<_> = machines.map(|row| lane(&row.name, &row.served_certificates)).collect();
+    let mut lanes: Vec<_> = machines
+        .map(|row| lane(&row.name, &row.served_certificates))
+        .collect();
     for pool in one.cluster.pools.iter().flatten() {
         let workers = pool.status.iter().flat_map(|status| &status.machines);
         let name = pool.metadata.name.as_deref().unwrap_or_default();
@@ -168,7 +210,10 @@ fn certificates(one: &Overview<'_>) -> Markup {
     }
     let of = status.and_then(|status| status.certificates.as_ref()?.earliest_expiry_of.as_deref());
     let expiries = one.certificates_expire.zip(of).into_iter().collect();
-    lanes.push(Lane { name: "First of all", expiries });
+    lanes.push(Lane {
+        name: "Earliest",
+        expiries,
+    });
     lanes.retain(|lane| !lane.expiries.is_empty());
     html! {
         @if lanes.is_empty() { p.muted { "None issued yet." } } @else { (timeline(&lanes, one.cluster.view.now)) }
@@ -230,7 +275,10 @@ fn workers(one: &Overview<'_>) -> Markup {
 }
 
 fn decisions(one: &Overview<'_>) -> Markup {
-    let decisions = one.cluster.etcd_status().map_or(&[][..], |etcd| &etcd.decisions);
+    let decisions = one
+        .cluster
+        .etcd_status()
+        .map_or(&[][..], |etcd| &etcd.decisions);
     let age = |time: &str| Some(span(one.cluster.view.now, time.parse().ok()?) + " ago");
     html! {
         @if decisions.is_empty() { p.muted { "None about etcd's members." } }

@@ -30,7 +30,9 @@ pub(super) fn ring(members: &[MemberStatus]) -> Markup {
         ((42.0 * x).round(), (-42.0 * y).round())
     };
     let placed: Vec<_> = members.iter().zip((0..=u8::MAX).map(place)).collect();
-    let leader = placed.iter().find(|(member, _)| member.leader == Some(true));
+    let leader = placed
+        .iter()
+        .find(|(member, _)| member.leader == Some(true));
     html! {
         svg.ring viewBox="-60 -60 120 120" aria-hidden="true" {
             circle.orbit r="42" {}

@@ -74,13 +74,21 @@ fn link(one: &Overview<'_>) -> Markup {
     }
 }
 
+fn cause(one: &Overview<'_>) -> Option<String> {
+    if let Some(warning) = one.report.warnings.first() {
+        return Some(warning.message.clone());
+    }
+    let machine = one.report.unready_machines.last()?;
+    Some(format!("{}: {}", machine.name, machine.message.as_ref()?))
+}
+
 fn card(one: &Overview<'_>) -> Markup {
     html! {
         article.card.(class(one.health)) {
             h2 { (badge(one.health)) (link(one)) }
-            p.state { (capitalized(&untrusted(&one.report.summary.is, EXCERPT))) }
+            p.state { (capitalized(&untrusted(&one.state(), EXCERPT))) }
             // What "below" refers to.
-            @if let Some(warning) = one.report.warnings.first() { p { (untrusted(&warning.message, EXCERPT)) } }
+            @if let Some(cause) = cause(one) { p { (untrusted(&cause, EXCERPT)) } }
             @for action in one.actions().take(2) { p.muted { (capitalized(&untrusted(action, EXCERPT))) } }
             p.figures {
                 span { (untrusted(&one.versions(), EXCERPT)) }
@@ -92,7 +100,16 @@ fn card(one: &Overview<'_>) -> Markup {
 }
 
 fn table(rows: &[Overview<'_>]) -> Markup {
-    let headings = ["Cluster", "State", "Version", "Machines", "etcd", "Workers", "Certificates", "Backup"];
+    let headings = [
+        "Cluster",
+        "State",
+        "Version",
+        "Machines",
+        "etcd",
+        "Workers",
+        "Certificates",
+        "Backup",
+    ];
     html! {
         section.panel.scrolls aria-label="Other clusters" {
             table {
@@ -102,7 +119,7 @@ fn table(rows: &[Overview<'_>]) -> Markup {
                         tr {
                             th scope="row" { (badge(one.health)) (link(one)) }
                             td {
-                                (capitalized(&untrusted(&one.report.summary.is, EXCERPT)))
+                                (capitalized(&untrusted(&one.state(), EXCERPT)))
                                 @if let Some(rollout) = &one.rollout { (bar(rollout.progress)) }
                             }
                             @for cell in [one.versions(), one.machines(), one.voters(), one.workers(), one.certificates_left(), one.backup_age()] {

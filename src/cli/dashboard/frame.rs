@@ -94,7 +94,12 @@ pub(super) fn bar(progress: Progress) -> Markup {
     }
 }
 
+/// As a sentence, unless it begins with a name such as etcd or cp-1.
 pub(super) fn capitalized(text: &str) -> String {
+    let word = text.split(' ').next().unwrap_or_default();
+    if word.starts_with("etcd") || word.contains(|c: char| c.is_ascii_digit()) {
+        return text.to_owned();
+    }
     let mut characters = text.chars();
     let first = characters.next().into_iter().flat_map(char::to_uppercase);
     first.chain(characters).collect()

@@ -106,18 +106,17 @@ impl View {
         let cells = |machines: usize| (machines * WIDTH / progress.total.max(1)).min(WIDTH);
         let (done, begun) = (progress.updated, progress.updated + progress.updating);
         let bar = "#".repeat(cells(done)) + &">".repeat(cells(begun) - cells(done));
-        format!("[{bar:.<WIDTH$}] {}: {progress}
-", self.title)
+        format!("[{bar:.<WIDTH$}] {}: {progress}\n", self.title)
     }
 
     /// The same as [`text`], for programs.
     pub(super) fn data(&self) -> Value {
         let Some(status) = &self.status else {
-            return self.title.with(json!({"exitCode": exit_code(self), "state": UNSEEN}));
+            return self
+                .title
+                .with(json!({"exitCode": exit_code(self), "state": UNSEEN}));
         };
-        let machine = |(name, state): &(String, Option<String>)| {
-            json!({"name": name, "state": state.as_deref().unwrap_or(CURRENT)})
-        };
+        let machine = |(name, state): &(String, Option<String>)| json!({"name": name, "state": state.as_deref().unwrap_or(CURRENT)});
         self.title.with(json!({
             "exitCode": exit_code(self),
             "phase": status.phase,

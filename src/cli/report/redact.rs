@@ -9,7 +9,15 @@ use serde_json::Value;
 const REDACTED: &str = "REDACTED";
 
 /// Fields of a spec in which people can write anything.
-const FREE_TEXT: [&str; 7] = ["config", "content", "patch", "postCommands", "preCommands", "template", "value"];
+const FREE_TEXT: [&str; 7] = [
+    "config",
+    "content",
+    "patch",
+    "postCommands",
+    "preCommands",
+    "template",
+    "value",
+];
 
 /// Private keys, bootstrap tokens, JSON web tokens, identities of age, bearer tokens, and a URL's user and query.
 const CREDENTIALS: &str = r#"(?x)
@@ -51,6 +59,10 @@ impl Redactor {
         if let Some(Value::Object(annotations)) = object.pointer_mut("/metadata/annotations") {
             annotations.retain(|key, _| key.starts_with("seedbed.dev/"));
         }
+        // etcd's initial cluster token opens nothing, but who looks through a report cannot know that.
+        if let Some(token) = object.pointer_mut("/status/ledger/founding/token") {
+            *token = REDACTED.into();
+        }
         for part in ["/metadata", "/spec"] {
             if let Some(part) = object.pointer_mut(part) {
                 self.remove(part, false);
@@ -74,7 +86,9 @@ impl Redactor {
                 }
                 // Not every word of a script: "containerd" has to stay readable in logs.
                 let words = words.filter(|word| {
-                    word == text || word.len() >= LONG_WORD || word.contains(|c: char| c.is_ascii_digit())
+                    word == text
+                        || word.len() >= LONG_WORD
+                        || word.contains(|c: char| c.is_ascii_digit())
                 });
                 self.removed.extend(words.map(str::to_owned));
                 REDACTED.clone_into(text);
@@ -94,7 +108,12 @@ impl Redactor {
                 let clean = self.word.replace_all(&plain, |found: &Captures<'_>| {
                     let is_cut = plain[found.get_match().end()..].starts_with(['…', '"']);
                     let word = &found[0];
-                    if self.is_secret(word, is_cut) { REDACTED } else { word }.to_owned()
+                    if self.is_secret(word, is_cut) {
+                        REDACTED
+                    } else {
+                        word
+                    }
+                    .to_owned()
                 });
                 *text = clean.into_owned();
             }
@@ -105,7 +124,8 @@ impl Redactor {
     /// Messages cut long values short, so a word at the end of a quotation may be the beginning of a secret.
     fn is_secret(&self, word: &str, may_be_cut: bool) -> bool {
         let next = self.removed.range(word.to_owned()..).next();
-        let is_removed = next.is_some_and(|next| next == word || (may_be_cut && next.starts_with(word)));
+        let is_removed =
+            next.is_some_and(|next| next == word || (may_be_cut && next.starts_with(word)));
         is_removed && !self.kept.contains(word)
     }
 }
@@ -126,15 +146,27 @@ mod tests {
     fn what_looks_like_a_credential_goes() {
         let redactor = Redactor::new().unwrap();
         for (text, expected) in [
-            ("a -----BEGIN EC PRIVATE KEY-----\nMHc\n-----END EC PRIVATE KEY----- b", "a REDACTED b"),
+            (
+                "a -----BEGIN EC PRIVATE KEY-----\nMHc\n-----END EC PRIVATE KEY----- b",
+                "a REDACTED b",
+            ),
             ("cut: -----BEGIN PRIVATE KEY-----\nMHc", "cut: REDACTED"),
             ("--token abcdef.0123456789abcdef", "--token REDACTED"),
             ("eyJhbGciOiJSUzI1.eyJpc3Mi.c2ln is it", "REDACTED is it"),
             ("AGE-SECRET-KEY-1QQQ", "REDACTED"),
             ("Bearer opaque-token", "Bearer REDACTED"),
-            ("https://me:pw@s3.example.net/a", "https://REDACTED@s3.example.net/a"),
-            ("https://s3.example.net/a?Signature=x failed", "https://s3.example.net/a?REDACTED failed"),
-            ("https://10.0.0.1:6443 of cp-1", "https://10.0.0.1:6443 of cp-1"),
+            (
+                "https://me:pw@s3.example.net/a",
+                "https://REDACTED@s3.example.net/a",
+            ),
+            (
+                "https://s3.example.net/a?Signature=x failed",
+                "https://s3.example.net/a?REDACTED failed",
+            ),
+            (
+                "https://10.0.0.1:6443 of cp-1",
+                "https://10.0.0.1:6443 of cp-1",
+            ),
         ] {
             assert_eq!(scrubbed(&redactor, text), expected);
         }
@@ -150,9 +182,15 @@ mod tests {
                 "preCommands": ["login berlin-1 s3cr3t-and-long; restart containerd"],
             },
         }));
-        assert_eq!(object["spec"]["extraEnvs"][0], json!({"name": "PASSWORD", "value": REDACTED}));
         assert_eq!(
-            scrubbed(&redactor, r#"berlin-1: "swordfish", "login s3cr3t-a…", containerd"#),
+            object["spec"]["extraEnvs"][0],
+            json!({"name": "PASSWORD", "value": REDACTED})
+        );
+        assert_eq!(
+            scrubbed(
+                &redactor,
+                r#"berlin-1: "swordfish", "login s3cr3t-a…", containerd"#
+            ),
             r#"berlin-1: "REDACTED", "login REDACTED…", containerd"#
         );
     }

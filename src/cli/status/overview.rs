@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use crate::cli::output::{Title, Tone};
 use crate::cli::plan::{self, Rollout};
-use crate::conditions::{Conditions, Reason};
+use crate::conditions::{Conditions, Reason, STALLED, true_reason};
 use crate::controllers::backups::set_condition;
 use crate::crd::{BackupStatus, ControlPlaneStatus, EtcdClusterStatus, NodePool};
 use crate::report::control_plane::{Report, View};
@@ -93,11 +93,17 @@ impl<'a> Backups<'a> {
         let object = &view.control_plane;
         let (spec, status) = if object.spec.has_stacked_etcd() {
             let status = object.status.as_ref();
-            (&object.spec.backup, status.and_then(|one| one.backup.as_ref()))
+            (
+                &object.spec.backup,
+                status.and_then(|one| one.backup.as_ref()),
+            )
         } else {
             let etcd = view.etcd.as_ref().ok()?.as_ref()?;
             let status = etcd.status.as_ref();
-            (&etcd.spec.backup, status.and_then(|one| one.backup.as_ref()))
+            (
+                &etcd.spec.backup,
+                status.and_then(|one| one.backup.as_ref()),
+            )
         };
         let mut conditions = Conditions::default();
         // By this computer's clock, so that backups are overdue even if no operator runs.
@@ -114,7 +120,8 @@ impl<'a> Backups<'a> {
     pub fn problem(&self) -> Option<&str> {
         let condition = self.condition.as_ref()?;
         let reason = Reason::of(condition)?;
-        matches!(reason, Reason::BackupFailed | Reason::BackupOverdue).then_some(&*condition.message)
+        matches!(reason, Reason::BackupFailed | Reason::BackupOverdue)
+            .then_some(&*condition.message)
     }
 }
 
@@ -139,7 +146,11 @@ impl Pool {
 
 fn tone(summary: &Summary, has_advice: bool) -> Tone {
     let tone = Tone::of_exit_code(summary.exit_code());
-    if has_advice { tone.min(Tone::Warning) } else { tone }
+    if has_advice {
+        tone.min(Tone::Warning)
+    } else {
+        tone
+    }
 }
 
 impl Cluster {
@@ -157,22 +168,30 @@ impl Cluster {
         let pools = self.pools.as_ref().ok();
         let pools: Option<Vec<Pool>> = pools.map(|pools| pools.iter().map(Pool::of).collect());
         let of_backups = backups.iter().filter_map(Backups::problem);
-        let mut concerns: Vec<String> = of_backups.map(|why| format!("check its backups: {why}")).collect();
+        let mut concerns: Vec<String> = of_backups
+            .map(|why| format!("check its backups: {why}"))
+            .collect();
         let title = Title::of(object);
         let mut health = Tone::Healthy;
         for pool in pools.iter().flatten() {
             let (name, namespace) = (&pool.name, &title.namespace);
             if pool.health.needs_a_person() {
-                concerns.push(format!("check NodePool {name}: seedbed status {name} -n {namespace}"));
+                concerns.push(format!(
+                    "check NodePool {name}: seedbed status {name} -n {namespace}"
+                ));
             } else {
                 health = health.min(pool.health);
             }
         }
         let has_advice = advice(&report.summary).is_some() || !concerns.is_empty();
-        let expiry = status.and_then(|status| status.certificates.as_ref()?.earliest_expiry.as_ref());
+        let expiry =
+            status.and_then(|status| status.certificates.as_ref()?.earliest_expiry.as_ref());
         Overview {
             title,
-            health: health.min(tone(&report.summary, has_advice)),
+            health: health.min(
+                self.urgency(&report)
+                    .unwrap_or(tone(&report.summary, has_advice)),
+            ),
             exit_code: report.summary.exit_code(),
             report,
             concerns,
@@ -185,6 +204,19 @@ impl Cluster {
             backups,
             node_pools: pools,
             cluster: self,
+        }
+    }
+
+    /// Where the exit code misleads: an outage is urgent although Seedbed works on it, and what its owner holds back is not.
+    fn urgency(&self, report: &Report<'_>) -> Option<Tone> {
+        let stalled = true_reason(&self.status()?.conditions, STALLED);
+        match report.summary.phase {
+            Phase::Degraded if !report.is_available => Some(Tone::Critical),
+            Phase::Paused => Some(Tone::Warning),
+            Phase::Stalled if stalled == Some(Reason::AwaitingApproval) && report.is_available => {
+                Some(Tone::Warning)
+            }
+            _ => None,
         }
     }
 
@@ -210,6 +242,15 @@ impl Overview<'_> {
         advice(&self.report.summary).into_iter().chain(concerns)
     }
 
+    /// "ready" alone would not explain why it is on top.
+    pub fn state(&self) -> String {
+        let state = &self.report.summary.is;
+        match self.exit_code == 0 && self.health.needs_a_person() {
+            true => format!("{state}, needs attention"),
+            false => state.clone(),
+        }
+    }
+
     pub fn versions(&self) -> String {
         match self.version.filter(|runs| *runs != self.desired_version) {
             Some(runs) => format!("{runs} → {}", self.desired_version),
@@ -230,7 +271,11 @@ impl Overview<'_> {
         let pools = self.node_pools.as_ref().filter(|pools| !pools.is_empty());
         or_dash(pools.map(|pools| {
             let sum = |of: fn(&Pool) -> i32| pools.iter().map(of).map(i64::from).sum::<i64>();
-            format!("{}/{}", sum(|one| one.ready_workers), sum(|one| one.workers))
+            format!(
+                "{}/{}",
+                sum(|one| one.ready_workers),
+                sum(|one| one.workers)
+            )
         }))
     }
 

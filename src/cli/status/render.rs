@@ -92,7 +92,10 @@ fn control_plane(view: &View, report: &Report<'_>) -> Item {
 }
 
 fn backups(view: &View) -> Option<Item> {
-    let Backups { status: row, condition: said } = Backups::of(view)?;
+    let Backups {
+        status: row,
+        condition: said,
+    } = Backups::of(view)?;
     let Some(said) = said else {
         return Some(Item::leaf("Backups: none, as spec.backup is not set"));
     };
@@ -171,7 +174,7 @@ fn etcd(view: &View, health: Option<&Health<'_>>) -> Item {
     };
     let Some(health) = health else {
         let text = match &view.etcd {
-            Ok(Some(_)) => "not founded yet".to_owned(),
+            Ok(Some(_)) => "not bootstrapped yet".to_owned(),
             Ok(None) => "not there yet".to_owned(),
             Err(why) => format!("cannot be read: {why}"),
         };

@@ -5,7 +5,14 @@ use crate::cli::output::Text;
 use crate::domain::untrusted;
 
 const HEADINGS: [&str; 8] = [
-    "NAMESPACE", "NAME", "VERSION", "MACHINES", "ETCD", "WORKERS", "CERTS", "BACKUP",
+    "NAMESPACE",
+    "NAME",
+    "VERSION",
+    "MACHINES",
+    "ETCD",
+    "WORKERS",
+    "CERTS",
+    "BACKUP",
 ];
 /// Most characters of a cell.
 const CELL: usize = 80;
@@ -33,17 +40,16 @@ pub(super) fn table(overviews: &[Overview<'_>]) -> Text {
     });
     let padded = |row: &[String; 8]| -> String {
         let cells = row.iter().zip(widths);
-        cells.map(|(cell, width)| format!("{cell:width$}  ")).collect()
+        cells
+            .map(|(cell, width)| format!("{cell:width$}  "))
+            .collect()
     };
     let mut text = Text::default();
     text.push(&(padded(&headings) + "STATE\n"));
     for (one, row) in overviews.iter().zip(&rows) {
-        let mut state = untrusted(&one.report.summary.is, CELL);
+        let mut state = untrusted(&one.state(), CELL);
         if let Some(rollout) = &one.rollout {
             state += &format!(" ({}/{})", rollout.progress.updated, rollout.progress.total);
-        }
-        if one.exit_code == 0 && one.health.needs_a_person() {
-            state += ", needs attention";
         }
         text.push(&padded(row));
         text.push_toned(one.health, &state);

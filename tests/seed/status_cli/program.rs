@@ -60,6 +60,11 @@ fn the_program_reads_a_real_api_server() -> Result<()> {
         let install = error.contains("seedbed crds | kubectl apply");
         ensure!(install, "{command}: {error}");
     }
+    for command in ["status", "dashboard", "report"] {
+        let (code, _, error) = seedbed(&seed, command, &["-A"])?;
+        let install = error.contains("seedbed crds | kubectl apply");
+        ensure!(code != Some(0) && install, "{command}: {error}");
+    }
     let crds = Path::new(env!("CARGO_MANIFEST_DIR")).join("config/crd");
     let crds = crds.to_str().context("UTF-8")?;
     kubectl(&["apply", "-f", crds])?;

@@ -119,9 +119,7 @@ impl View {
 
     fn boot(&self) -> Option<String> {
         let unbooted = joined(self.unbooted())?;
-        Some(format!(
-            "boot {unbooted} as said below, if that has not happened yet"
-        ))
+        Some(format!("boot {unbooted} if you have not yet, see below"))
     }
 }
 
@@ -259,11 +257,10 @@ pub fn summary(view: &View) -> Summary {
             "machine configs are published as soon as a member of it has answered",
             "see below",
         ),
-        Phase::Preparing => phase.says(
-            "being prepared",
-            "certificates are issued and machine configs published, within seconds",
-            "none",
-        ),
+        Phase::Preparing => {
+            let next = "certificates are issued and machine configs published, within seconds";
+            phase.says("being prepared", next, "none")
+        }
         Phase::AwaitingMachines => {
             let unbooted = joined(view.unbooted());
             let act = unbooted.map(|names| format!("boot {names} from their Secrets, see below"));
@@ -284,11 +281,11 @@ pub fn summary(view: &View) -> Summary {
         ),
         Phase::Completing if true_reason(conditions, RECONCILING) == Some(Reason::AddonFailed) => {
             let next = "it is tried again; repairs, renewals and rollouts go on";
-            phase.says("serving, without one of its addons", next, "correct the addon as said below")
+            phase.says("serving, without one of its addons", next, "fix the addon, see below")
         }
         Phase::Completing => phase.says(
             "almost ready: all API servers answer",
-            "kubeadm's objects, kube-proxy and CoreDNS are put in place",
+            "kubeadm's objects, kube-proxy and CoreDNS are applied",
             "none",
         ),
         Phase::Draining => phase.says(
@@ -344,8 +341,8 @@ fn stalled(view: &View, mut summary: Summary) -> Summary {
     let conditions = view.conditions();
     summary.is += match find(conditions, AVAILABLE).map(|available| &*available.status) {
         None | Some("Unknown") => return summary,
-        Some("True") => ", and its API serves",
-        Some(_) => ", and its API does not serve",
+        Some("True") => ", API available",
+        Some(_) => ", API unavailable",
     };
     if is_stalled_outside_rollout(conditions) {
         summary.next = "repairs and renewals go on with the last spec that was accepted".to_owned();
@@ -365,8 +362,8 @@ fn degraded(view: &View, general: Summary) -> Summary {
         );
     }
     let is = match is_true(view.conditions(), AVAILABLE) {
-        true => "degraded, its API serves",
-        false => "degraded, its API does not serve",
+        true => "degraded, API available",
+        false => "degraded, API unavailable",
     };
     let next = "it recovers when every machine answers; an etcd member that stays silent is replaced if \
                 a machine is free, as nodeLoss says";
@@ -408,8 +405,8 @@ fn changing(view: &View) -> Summary {
                 says(&format!("restarting {what} of {machine}"), next, &watch)
             }
             None => says(
-                &format!("leaving etcd's members as they are while {machine} restarts"),
-                "they may change again once that is over, or after 15 minutes",
+                &format!("holding etcd membership changes while {machine} restarts"),
+                "they resume afterwards, or after 15 minutes",
                 &format!(
                     "restart {machine} if that is not done yet, then remove seedbed.dev/window-requested from its Secret"
                 ),
@@ -418,7 +415,7 @@ fn changing(view: &View) -> Summary {
         // Usually a machine is lost: its member stays, or is not replaced, until somebody acts.
         (Some(Reason::StepHeld), None) if view.boot().is_none() => says(
             "held back from changing its members",
-            &format!("nothing until the rule that is named below allows it, {explain}"),
+            &format!("nothing until the rule below allows it, {explain}"),
             view.look_after().as_deref().unwrap_or("see below"),
         ),
         // Somebody has to boot the machine of a new member. Everything else happens by itself.

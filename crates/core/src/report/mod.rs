@@ -264,7 +264,7 @@ fn general<K: Resource<DynamicType = ()>>(
                 r#"resume it: kubectl -n {namespace} patch {}.seedbed.dev {name} --type=merge -p '{{"spec":{{"paused":false}}}}'"#,
                 K::plural(&())
             );
-            phase.says("paused", "nothing, what exists stays as it is", &act)
+            phase.says("paused", "nothing until it is resumed", &act)
         }
         Phase::QuorumLost => {
             let silent = members.iter().filter(|member| member.id.is_none());
@@ -274,13 +274,13 @@ fn general<K: Resource<DynamicType = ()>>(
                 None => "see why the members below are not healthy".to_owned(),
             };
             let act = format!("{first}, or else run: seedbed restore {name} -n {namespace}");
-            let next = "nothing, Seedbed changes nothing without a quorum";
+            let next = "nothing until quorum is back";
             phase.says("down: etcd has lost quorum", next, &act)
         }
         Phase::DatabaseFull => phase.says(
             "read-only, as etcd's database has reached its quota",
             "Seedbed compacts and defragments it, and etcd takes writes again if that frees enough",
-            "if it does not, raise quota-backend-bytes as said below",
+            "if it does not, raise quota-backend-bytes, see below",
         ),
         Phase::DataCorrupt => phase.says(
             "read-only, as etcd has found the data of a member corrupt",
@@ -303,8 +303,8 @@ fn stalled(conditions: &[Condition]) -> Summary {
     match true_reason(conditions, STALLED) {
         Some(Reason::MissingInput) => says(
             is,
-            "nothing until the input is there",
-            "create what is named below",
+            "nothing until the input exists",
+            "create the missing input, see below",
         ),
         Some(Reason::FoundingHalted) => says(
             is,
@@ -312,24 +312,24 @@ fn stalled(conditions: &[Condition]) -> Summary {
             "restore what is named below",
         ),
         Some(Reason::AwaitingApproval) => says(
-            "waiting for the approval of a change",
+            "waiting for approval",
             "no machine changes until then",
             "approve it with the command below",
         ),
         Some(Reason::RolloutHeld) => says(
-            "stalled by a change that cannot reach its machines",
+            "stalled by a blocked rollout",
             "no machine changes until you act",
-            "do what is said below",
+            "unblock it, see below",
         ),
         Some(Reason::RolloutFailed) => says(
-            "stalled by a change that has failed",
+            "stalled by a failed rollout",
             "no other machine changes",
             "correct the spec, or try again with the command below",
         ),
         _ => says(
             is,
             "nothing until the spec is changed",
-            "change the spec as said below",
+            "fix the spec, see below",
         ),
     }
 }
