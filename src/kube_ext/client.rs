@@ -349,7 +349,7 @@ mod tests {
                 let _ = asked.write_all(&[head.into_bytes(), body].concat()).await;
             });
             let leadership = is_operator.then(|| Leadership::none(Clock::system()));
-            let client = build(config, &Metrics::default(), leadership).unwrap();
+            let client = build(config, &Metrics::default(), leadership, CONNECT_TIMEOUT).unwrap();
             let list = "/apis/seedbed.dev/v1alpha1/namespaces/crowded/controlplanes";
             let request = Request::get(list).body(Vec::new()).unwrap();
             client.request_text(request).await
