@@ -32,6 +32,18 @@ const LIMIT: Duration = Duration::from_secs(900);
 
 /// Creates `count` control planes of three machines, waits until the operator has settled, and then measures it for `watched`.
 pub fn measure(stage: &Stage, count: usize, watched: Duration, report: &mut Report) -> Result<()> {
+    with_ready_fleet(stage, count, async |operator, machines| {
+        operator.settled(QUIET, LIMIT).await?;
+        watch(operator, machines, count, watched, report).await
+    })
+}
+
+/// Does `work` once `count` control planes of three machines are ready and up to date.
+pub fn with_ready_fleet(
+    stage: &Stage,
+    count: usize,
+    work: impl AsyncFnOnce(&Operator, &Machines) -> Result<()> + Send,
+) -> Result<()> {
     seed::add_listening_addresses(stage)?;
     let operator = Operator::start(stage)?;
     seed::with_client(stage, |client| async move {
@@ -53,8 +65,7 @@ pub fn measure(stage: &Stage, count: usize, watched: Duration, report: &mut Repo
             for condition in ["Ready", "AgentsConnected", "UpToDate"] {
                 seed::wait_for_all::<ControlPlane>(&client, count, condition).await?;
             }
-            operator.settled(QUIET, LIMIT).await?;
-            watch(&operator, &machines, count, watched, report).await
+            work(&operator, &machines).await
         })
         .await
     })

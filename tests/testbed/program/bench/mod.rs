@@ -9,6 +9,7 @@
 //! - `adopt`: `seedbed adopt` of a cluster that kubeadm has made
 //! - `publish`: latency and scale of publishing machine configs
 //! - `idle`, `idle_agents`: cost of a settled operator, without and with many agents
+//! - `fleet`: `seedbed status -A`, the dashboard and a scrape, with the same control planes
 //! - `tokens`: tokens of many node pools, with `probe` for control planes meanwhile
 //! - `footprint`: the binary and the PKI
 //! - `render`: user data, compared with kubeadm's dry run
@@ -28,6 +29,7 @@ mod backup;
 mod bring_up;
 mod etcd_double;
 mod etcd_scale;
+mod fleet;
 mod footprint;
 mod idle;
 mod idle_agents;
@@ -77,6 +79,8 @@ pub enum Benchmark {
     Scale,
     /// Writes, memory and CPU of a settled operator, with one control plane, and with many that have agents.
     Idle,
+    /// `seedbed status -A`, the dashboard's first view and a scrape of the operator, with many control planes.
+    Fleet,
     /// CPU and memory for many settled etcd clusters.
     EtcdScale,
     /// Replacing the tokens of many node pools at once, and writes between two replacements.
@@ -114,7 +118,7 @@ pub struct Arguments {
     /// Number of node pools for `tokens`.
     #[arg(long, default_value_t = 1000)]
     pools: usize,
-    /// Number of etcd clusters for `etcd-scale`, and of control planes with agents for `idle`.
+    /// Number of etcd clusters for `etcd-scale`, and of control planes with agents for `idle` and `fleet`.
     #[arg(long, default_value_t = 1000)]
     clusters: usize,
     /// Seconds to measure a settled operator (default: 180, and 300 with many agents).
@@ -162,6 +166,9 @@ fn measure(arguments: &Arguments, report: &mut Report) -> Result<()> {
         on_a_stage(|stage| idle::measure(stage, watched, report))?;
         let (count, watched) = (arguments.clusters, arguments.idle(idle_agents::ROUND));
         on_a_stage(|stage| idle_agents::measure(stage, count, watched, report))?;
+    }
+    if arguments.includes(Benchmark::Fleet) {
+        on_a_stage(|stage| fleet::measure(stage, arguments.clusters, report))?;
     }
     if arguments.includes(Benchmark::Tokens) {
         on_a_joinable_stage(|stage| tokens::measure(stage, arguments.pools, report))?;

@@ -68,8 +68,13 @@ impl Operator {
             cpu: cpu(pid)?,
             resident_kib: kibibytes(&status, "VmRSS:")?,
             peak_kib: kibibytes(&status, "VmHWM:")?,
-            requests: requests(&self.0.get("/metrics")?)?,
+            requests: requests(&self.scrape()?)?,
         })
+    }
+
+    /// Its metrics, as Prometheus gets them.
+    pub fn scrape(&self) -> Result<String> {
+        self.0.get("/metrics")
     }
 
     /// Waits until it has created and patched nothing for `quiet`. Returns what it has used until then.
