@@ -123,14 +123,20 @@ fn cargo_installs_a_program_that_publishes_a_control_plane() -> Result<()> {
     let toolchain = toolchain.split('"').nth(1).context("no channel")?;
     // Always the same, so that only the first run builds all dependencies.
     let target = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("install");
-    let mut cargo = Command::new("cargo");
-    cargo
-        .current_dir(folder)
-        .env("RUSTUP_TOOLCHAIN", toolchain)
-        .env("CARGO_TARGET_DIR", target)
+    let cargo = |folder: &Path| {
+        let mut cargo = Command::new("cargo");
+        cargo.current_dir(folder).env("RUSTUP_TOOLCHAIN", toolchain);
+        cargo.env("CARGO_TARGET_DIR", &target);
+        cargo
+    };
+    // Cargo takes sources from Git for unchanged, and would install what it has built from an earlier commit.
+    let ours = ["", "-api", "-core", "-agent"].map(|end| format!("--package=seedbed{end}"));
+    progress::output(cargo(&clone).arg("clean").args(ours))?;
+    let mut install = cargo(folder);
+    install
         .args(["install", "--debug", "--locked", "--root", ".", "--git"])
         .args([&format!("file://{}", clone.display()), "seedbed"]);
-    progress::run("cargo install", &cargo, &folder.join("install.log"))?;
+    progress::run("cargo install", &install, &folder.join("install.log"))?;
     let chart = clone.join("charts/seedbed");
     publishes(&chart, &folder.join("bin/seedbed")).map(drop)
 }
