@@ -20,6 +20,8 @@ use testbed::wait::block_until;
 use testbed::{Component, agent, build, example, images, up};
 use tokio::runtime::Runtime;
 
+use crate::demo_dashboard;
+
 /// Longest wait for machine configs.
 const PUBLISH_LIMIT: Duration = Duration::from_secs(120);
 /// Longest wait from power-on to a ready control plane.
@@ -276,6 +278,15 @@ fn tell(installation: &Installation, story: &Story) -> Result<()> {
             kill("cp-2")
         );
         println!("A shell on a machine: {own} shell cp-1");
+    }
+    match installation.access().netns() {
+        Some(namespace) => println!(
+            "Watch it all on the dashboard: http://127.0.0.1:{}",
+            demo_dashboard::serve(installation, namespace)?
+        ),
+        // A browser cannot reach the namespace of a demo without root.
+        None if std::env::var_os(CONTAINED).is_some() => {}
+        None => println!("Watch it all in a browser: seedbed dashboard -A"),
     }
     println!("The operator's log:   {} logs seedbed-0\n", own_command()?);
     Ok(())

@@ -15,6 +15,7 @@ mod agent_files;
 mod bench;
 mod cli;
 mod demo;
+mod demo_dashboard;
 #[path = "../../support/minimal.rs"]
 mod minimal;
 #[path = "../../support/user_data.rs"]
