@@ -43,7 +43,7 @@ pub use render::{headline, render};
 ///
 /// Exit code: 0 when everything is ready; 1 while Seedbed is working or waits for machines; 2 when a person
 /// has to act (a wrong spec, a rollout that has failed or waits for you, paused, etcd has lost quorum), when
-/// there is no control plane, or when it cannot be read.
+/// there is no control plane, or when it cannot be read. A plan that no change of the spec has asked for does not count.
 #[derive(Args)]
 pub(super) struct Status {
     /// Name of a ControlPlane, or else of a NodePool or an EtcdCluster.
