@@ -366,7 +366,6 @@ mod tests {
         assert_eq!(rollout("Rollout", None), "");
     }
 
-    /// A ControlPlane used to be explained by an etcd that it does not use.
     #[test]
     fn a_control_plane_is_explained_by_the_etcd_that_it_uses() {
         let mut control_plane: ControlPlane = minimal::control_plane(json!({

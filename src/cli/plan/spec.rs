@@ -50,7 +50,6 @@ mod tests {
     use crate::crd::ControlPlane;
     use crate::minimal;
 
-    /// A wrong spec used to be shown as "up to date".
     #[test]
     fn a_spec_that_nobody_acts_on_is_not_up_to_date() {
         let told = |kind: &str, seen: i64| {
@@ -74,8 +73,6 @@ mod tests {
         }
     }
 
-    /// Machines with kubelets of an earlier release used to be "up to date", although `seedbed
-    /// status` sent people here for details.
     #[test]
     fn what_no_rollout_brings_is_told() {
         let why = "the kubelet of cp-1 is v1.36.8";
