@@ -233,7 +233,9 @@ impl Workload {
                 }
                 None => findings.note(
                     &object.to_string(),
-                    format!("{why}; Seedbed will write it from the manifest, which restarts nothing"),
+                    format!(
+                        "{why}; Seedbed will write it from the manifest, which restarts nothing"
+                    ),
                 ),
             }
         }

@@ -100,7 +100,8 @@ pub(super) fn of_machines(machines: &[Found]) -> Result<()> {
     }
     let count = machines.iter().filter(|found| found.serves()).count();
     if findings.obstacles.is_empty() && count == 0 {
-        let text = "has none of these machines, which are workers; give one of its machines as HOST";
+        let text =
+            "has none of these machines, which are workers; give one of its machines as HOST";
         findings.obstacle("the control plane", text.to_owned());
     } else if findings.obstacles.is_empty() && ![1, 3, 5, 7].contains(&count) {
         let text = format!(
