@@ -80,7 +80,7 @@ fn who_has_no_seed_is_advised_what_the_command_can_do() {
         let said = String::from_utf8_lossy(&done.stderr);
         assert_eq!(done.status.code(), Some(2), "{said}");
         assert!(
-            said.contains("; set KUBECONFIG (`seedbed diff --old` "),
+            said.contains("; set KUBECONFIG, or give --kubeconfig (`seedbed diff --old` "),
             "{said}"
         );
     }
