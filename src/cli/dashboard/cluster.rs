@@ -164,8 +164,10 @@ fn etcd(one: &Overview<'_>) -> Markup {
 }
 
 fn member(member: &MemberStatus) -> Markup {
+    // The status does not follow the size of a small database, so that an idle cluster causes no writes.
     let size = member
         .db_size_bytes
+        .filter(|bytes| *bytes > 100 << 20)
         .map(|bytes| in_words(bytes.unsigned_abs()));
     let lag = member
         .lag_entries
