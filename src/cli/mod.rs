@@ -250,8 +250,8 @@ fn told(error: &dyn Error) -> String {
 fn reason(error: &kube::Error) -> String {
     match error {
         kube::Error::Api(status) if status.code == 404 => {
-            "the API server does not know this kind; install Seedbed's CustomResourceDefinitions: \
-             seedbed crds | kubectl apply -f -"
+            "the API server does not know this kind; if this is not the seed, choose that with --context or \
+             --kubeconfig, and otherwise install the CRDs: seedbed crds | kubectl apply -f -"
                 .to_owned()
         }
         kube::Error::Api(status) if status.code == 401 => {
