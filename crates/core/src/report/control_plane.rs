@@ -365,8 +365,8 @@ fn degraded(view: &View, general: Summary) -> Summary {
         true => "degraded, API available",
         false => "degraded, API unavailable",
     };
-    let next = "it recovers when every machine answers; an etcd member that stays silent is replaced if \
-                a machine is free, as nodeLoss says";
+    let next = "it recovers when every machine answers; a dead etcd member is replaced after \
+                etcd.nodeLoss.timeout (5m by default), on a spare if there is one";
     match &view.look_after() {
         Some(act) => Phase::Degraded.says(is, next, act),
         None => Phase::Degraded.says(is, &general.next, &general.act),
