@@ -10,8 +10,8 @@ use testbed::netns;
 use testbed::process::{Process, Spawn};
 use testbed::stage::{Installation, program};
 
-/// Free in the seed's namespace.
-const PORT: u16 = 7333;
+/// In the seed's namespace. The default stays free for a dashboard that people start in the demo's shell.
+const PORT: u16 = 7334;
 
 /// Serves the dashboard on this computer's loopback until the demo ends. Returns its port.
 pub fn serve(installation: &Installation, namespace: &str) -> Result<u16> {
