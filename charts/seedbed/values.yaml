@@ -79,7 +79,8 @@ monitoring:
 
 networkPolicy:
   enabled: false
-  # Peers that may read the metrics, which name every cluster. Empty: none.
+  # Peers that may read the metrics, which name every cluster. Empty: none. A PodMonitor needs one, such as
+  # {namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}.
   metricsFrom: []
   # Egress rules, which have to allow DNS, the seed's API, your machines and backup stores. Empty: no restriction.
   egress: []
