@@ -54,7 +54,7 @@ pub fn healthy(name: &str, days: i64) -> State {
         let member = &mut state.etcd()["members"][index];
         json_patch::merge(
             member,
-            &json!({"version": "3.7.0", "dbSizeBytes": 96_000_000}),
+            &json!({"version": "3.7.0", "dbSizeBytes": 196_000_000}),
         );
     }
     state
