@@ -242,12 +242,13 @@ pub async fn are_refused(client: &Client) -> Result<()> {
         let (bad, accepted) = answer?;
         count += 1;
         fields.insert((bad.kind, bad.field.clone()));
-        // Offline commands have no API server.
+        // Offline commands apply the sizes of the schemas. They evaluate no CEL rule about characters, and read `[]` as `{}`.
+        let is_about_size = bad.value != json!([]) && !bad.value.to_string().contains('☃');
         let is_unseen = || {
             beyond_limits(bad.kind, &bad.object["spec"]).is_empty()
                 && verdict::problems(bad.kind, &bad.object).is_empty()
         };
-        if !accepted && is_unseen() {
+        if !accepted && is_about_size && is_unseen() {
             let value: String = bad.value.to_string().chars().take(80).collect();
             taken.push(format!(
                 "{} {}: {value}\n    only the API server refuses it",
