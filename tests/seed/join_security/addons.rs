@@ -21,10 +21,10 @@ fn plugin(value: &str) -> String {
     let field = |number| {
         (
             format!("f{number}"),
-            json!({"type": "string", "description": "x ".repeat(30)}),
+            json!({"type": "string", "description": "x ".repeat(280)}),
         )
     };
-    let schema = json!({"type": "object", "properties": Value::from_iter((0..9000).map(field))});
+    let schema = json!({"type": "object", "properties": Value::from_iter((0..1500).map(field))});
     let version = json!({"name": "v1", "served": true, "storage": true, "schema": {"openAPIV3Schema": schema}});
     let names = json!({"kind": "Policy", "plural": "policies"});
     let objects = [
