@@ -65,7 +65,9 @@ async fn upgrade(stage: &SeedStage, format: u8, folder: &Path) -> Result<()> {
         check_nothing_stalls(&site, &objects).await?;
         // The stored status may be right as it is. The metric counts an object from its first reconcile.
         let (_, metrics) = operator.get("/metrics").await?;
-        let counted = metrics.lines().filter(|line| line.contains(r#""Ready""#));
+        let counted = metrics
+            .lines()
+            .filter(|line| line.starts_with("seedbed_conditions{") && line.contains(r#""Ready""#));
         let counted = counted.filter_map(|line| line.rsplit(' ').next()?.parse::<usize>().ok());
         ensure!(counted.sum::<usize>() == objects.len(), "{metrics}");
         check_pools(&seed, &objects)?;
