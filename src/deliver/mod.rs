@@ -77,7 +77,7 @@ pub(crate) struct Options {
     )]
     pub ignore: Vec<Check>,
 
-    /// Run all commands once more on machines where an earlier run has failed.
+    /// Repeat all commands on machines whose set-up has failed.
     #[arg(long)]
     pub again: bool,
 
