@@ -15,6 +15,7 @@ use tokio::time::sleep;
 
 use super::inventory::{Inventory, SshConfig, ask};
 use super::{manifest, seed};
+use crate::controllers::etcd_cluster::machines_in;
 use crate::deliver::{self, Host, say};
 use crate::domain::show;
 use crate::objects::{names, release};
@@ -226,8 +227,7 @@ impl Seed {
         is_reimaged: bool,
     ) -> Result<(), String> {
         let change = |named: &str| {
-            let others = named.split(',').map(str::trim);
-            let others = others.filter(|name| !name.is_empty() && *name != host.name);
+            let others = machines_in(named).filter(|name| *name != host.name);
             let all: Vec<_> = others.chain(is_reimaged.then_some(&*host.name)).collect();
             (!all.is_empty()).then(|| all.join(","))
         };

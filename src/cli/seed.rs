@@ -116,19 +116,23 @@ impl Unreachable {
 
 /// Host and port of the seed's API server.
 pub(super) async fn server() -> Result<String, ConnectError> {
-    let url = kubeconfig::infer().await?.cluster_url;
+    Ok(server_of(&kubeconfig::infer().await?))
+}
+
+fn server_of(config: &kube::Config) -> String {
+    let url = &config.cluster_url;
     let authority = url.authority().map_or("", |authority| authority.as_str());
     // Without a user and password.
-    Ok(authority.rsplit('@').next().unwrap_or_default().to_owned())
+    authority.rsplit('@').next().unwrap_or_default().to_owned()
 }
 
 /// A client, and the namespace to look in: the current context's unless one is given.
 pub(super) async fn connect(namespace: Option<String>) -> Result<(Client, String), ConnectError> {
     let config = kubeconfig::infer().await?;
     let namespace = namespace.unwrap_or_else(|| config.default_namespace.clone());
+    let server = server_of(&config);
     let client = client::patient(config);
     let client = client.map_err(|error| ConnectError::Client(super::reason(&error)))?;
-    let server = server().await?;
     let naming = tower::service_fn(move |request| {
         let (client, server) = (client.clone(), server.clone());
         async move {

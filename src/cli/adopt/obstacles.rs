@@ -94,15 +94,15 @@ pub(super) fn of_machines(machines: &[Found]) -> Result<()> {
         let obstacle = obstacle
             .or_else(|| unlike(found, first?))
             .or_else(|| of_control_plane(found));
-        findings
-            .obstacles
-            .extend(obstacle.map(|text| format!("{}: {text}", found.name)));
+        if let Some(text) = obstacle {
+            findings.obstacle(&found.name, text);
+        }
     }
     let count = machines.iter().filter(|found| found.serves()).count();
     if findings.obstacles.is_empty() && count == 0 {
         let text =
             "has none of these machines, which are workers; give one of its machines as HOST";
-        findings.obstacle("the control plane", text.to_owned());
+        findings.obstacle("the control plane", text);
     } else if findings.obstacles.is_empty() && ![1, 3, 5, 7].contains(&count) {
         let text = format!(
             "has {count} machines here, and needs 1, 3, 5 or 7; give all of them as HOST, or join or reset one with kubeadm"

@@ -67,7 +67,7 @@ impl Survey {
             obstacles::of_nodes(&nodes)?;
             let is_node = |name: &&String| nodes.iter().any(|node| node.name_any() == **name);
             if let Some(name) = args.without.iter().find(|name| !is_node(name)) {
-                let name = crate::domain::show(name);
+                let name = show(name);
                 return Err(format!("--without: {name} is no Node; see kubectl get nodes").into());
             }
             let first = args.hosts.first().and_then(|host| host.rsplit_once('@'));

@@ -12,6 +12,7 @@ use crate::cli::plan::Rollout;
 use crate::cli::status::overview::{Backups, Overview, Pool, span};
 use crate::cli::status::render::boot_commands;
 use crate::controllers::backups::in_words;
+use crate::controllers::etcd_cluster::SMALL_DB_BYTES;
 use crate::crd::{Machine, MachineStatus, MemberStatus, RolloutPhase, ServedCertificate};
 use crate::membership::quorum;
 
@@ -164,10 +165,9 @@ fn etcd(one: &Overview<'_>) -> Markup {
 }
 
 fn member(member: &MemberStatus) -> Markup {
-    // The status does not follow the size of a small database, so that an idle cluster causes no writes.
     let size = member
         .db_size_bytes
-        .filter(|bytes| *bytes > 100 << 20)
+        .filter(|bytes| *bytes > SMALL_DB_BYTES)
         .map(|bytes| in_words(bytes.unsigned_abs()));
     let lag = member
         .lag_entries

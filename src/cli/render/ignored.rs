@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::error::Error;
-use std::iter::successors;
 
 use crate::cli::manifest::Manifest;
 use crate::cli::objects::{self, Objects};
 use crate::crd::Check;
 use crate::domain::ProblemReason;
+use crate::kube_ext::call::with_causes;
 
 /// For each ignored check, what stops the manifest if that one applies: problems of specs, or else the first fault of a patched
 /// file. `fault` renders objects, and returns why that fails.
@@ -24,13 +24,7 @@ pub(super) fn warnings(
         let mut strict = manifest.clone();
         lists(&mut strict).for_each(|list| list.retain(|other| *other != check));
         match objects::resolve(&strict) {
-            Ok(objects) => lines.extend(fault(&objects).map(|error| {
-                let chain = successors(Some(&*error), |&error| error.source());
-                chain
-                    .map(ToString::to_string)
-                    .collect::<Vec<_>>()
-                    .join(": ")
-            })),
+            Ok(objects) => lines.extend(fault(&objects).map(|error| with_causes(&*error))),
             Err(unresolved) => {
                 for (object, problems) in unresolved.0 {
                     // A pool repeats the problem of its ControlPlane, as a missing input.

@@ -31,10 +31,12 @@ pub(super) use observe::serving_clusters;
 pub use observed::BackupRecord;
 pub(crate) use observed::ledger_text;
 pub use plan::inputs::announcements_are_over;
+pub(crate) use plan::inputs::machines_in;
 pub use plan::keyspaces::shared;
 #[cfg(test)]
 pub use plan::keyspaces::tests::recorded_of;
 pub use plan::membership::words as operation_in_words;
+pub(crate) use status::SMALL_DB_BYTES;
 
 use std::sync::Arc;
 use std::time::Duration;

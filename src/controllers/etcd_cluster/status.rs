@@ -5,6 +5,8 @@ mod members;
 mod progress;
 pub mod standalone;
 
+pub(crate) use members::SMALL_DB_BYTES;
+
 use jiff::Timestamp;
 use kube::ResourceExt;
 

@@ -168,7 +168,8 @@ pub fn announce(cluster: &EtcdCluster, ledger: &mut Ledger) -> Result<(), String
     Ok(())
 }
 
-fn machines_in(annotation: &str) -> impl Iterator<Item = &str> {
+/// The names in the annotation `seedbed.dev/reimaged`.
+pub(crate) fn machines_in(annotation: &str) -> impl Iterator<Item = &str> {
     annotation.split([',', ' ']).filter(|name| !name.is_empty())
 }
 

@@ -13,6 +13,8 @@ use crate::membership::{
 
 /// A row is written again when the member's database has changed by more than one part in this many.
 const DB_SIZE_SHARE: i64 = 4;
+/// Rows do not follow the size of a database up to this, so that an idle cluster causes no writes.
+pub(crate) const SMALL_DB_BYTES: i64 = 100 << 20;
 
 /// One row per member. If only figures or the time have changed, the stored row is kept, so that a
 /// steady cluster causes no writes.
@@ -52,7 +54,7 @@ fn differs(before: &MemberStatus, fresh: &MemberStatus) -> bool {
     let lag_is_new = before.lag_entries.is_none() && fresh.lag_entries.is_some();
     words(before) != words(fresh)
         || lag_is_new
-        || (moved && fresh.healthy == Some(true) && size(fresh) > 100 << 20)
+        || (moved && fresh.healthy == Some(true) && size(fresh) > SMALL_DB_BYTES)
 }
 
 fn row(
