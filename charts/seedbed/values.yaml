@@ -94,7 +94,7 @@ serviceAccount:
   name: ""
   annotations: {}
 
-# Raise the memory for more than 400 control planes: 1,000 running etcd clusters alone take 377 MiB. Each
+# Raise the memory for more than 400 control planes; docs/benchmarks.md has measurements. Each
 # watched namespace adds ten connections to the API server.
 resources:
   requests:

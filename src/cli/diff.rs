@@ -33,7 +33,7 @@ use stand_ins::{Secrets, StandIns};
 /// certificate, you see what it is for. The last line names the machines that have to boot again to get the change.
 /// Others get it from their agents while they run, as `seedbed plan` shows.
 ///
-/// Not compared is what only the first boot reads, such as the founding members of etcd, and what only the operator
+/// Not compared is what only the first boot reads, such as the initial members of etcd, and what only the operator
 /// reads, such as drain.timeout: `kubectl diff` shows that.
 ///
 /// Some fields cannot be changed once an object exists, such as network.serviceCIDRs. This command shows such a change

@@ -30,8 +30,8 @@ use crate::report::{Outcome, Summary, etcd_cluster, node_pool};
 ///
 /// Uses the current kubeconfig. docs/membership-rules.md explains the rules.
 ///
-/// Exit code: 0 when the members or workers are as wanted; 1 while a change is in progress or held back; 2 when a
-/// person has to act, as after a rollout that has failed, or when the object cannot be read.
+/// Exit code: 0 when the members or workers are as wanted; 1 while a change is in progress or held back; 2 when you
+/// have to act, as after a rollout that has failed, or when the object cannot be read.
 #[derive(Args)]
 pub(super) struct Explain {
     /// Name of an EtcdCluster, of a ControlPlane, or of a NodePool.

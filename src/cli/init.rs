@@ -48,7 +48,7 @@ pub(super) struct Init {
     #[arg(short, long, default_value = "clusters")]
     namespace: String,
 
-    /// Kubernetes version. Default: the newest that this release knows.
+    /// Kubernetes version. Default: the newest that this version of Seedbed knows.
     #[arg(long, value_name = "VERSION")]
     kubernetes_version: Option<KubeVersion>,
 

@@ -32,8 +32,8 @@ const FILES: &str = "Manifest whose objects replace the saved ones. The state di
 
 /// Move a cluster to another seed, or save and restore what a seed knows of it.
 ///
-/// Takes a ControlPlane with its NodePools, or a dedicated EtcdCluster, with keys, ledger, and the Secrets and ConfigMaps that
-/// they refer to. No machine restarts, and none has to run. You can interrupt it, and run it again.
+/// Takes a ControlPlane with its NodePools, or a dedicated EtcdCluster, with keys, membership record, and the Secrets and
+/// ConfigMaps that they refer to. No machine restarts, and none has to run. You can interrupt it, and run it again.
 ///
 /// The current kubeconfig names the seed that has the cluster; with --from-directory or --from-backup, the one that gets it.
 #[derive(Args)]

@@ -148,7 +148,7 @@ enum Format {
 // No doc comment: clap would take it for the help of the command.
 #[derive(Args)]
 pub(super) struct Output {
-    /// Print for programs, with the same exit code.
+    /// Print machine-readable output, with the same exit code.
     #[arg(short, long, value_name = "FORMAT")]
     output: Option<Format>,
 }

@@ -39,8 +39,8 @@ use crate::versions::{KUBELETS_BEHIND, images};
 /// For a ControlPlane, an EtcdCluster on its own machines or a NodePool, it shows what each machine runs and gets, which one is
 /// next, what the rollout waits for, and how to approve it.
 ///
-/// With --file, it shows the same as if you had applied that manifest. For a control plane, it also shows the releases of
-/// Kubernetes on the way, and the images that machines pull for them. Nothing is written; `seedbed diff` shows everything else
+/// With --file, it shows the same as if you had applied that manifest. For a control plane, it also shows the Kubernetes
+/// versions on the way, and the images that machines pull for them. Nothing is written; `seedbed diff` shows everything else
 /// that would change.
 ///
 /// Uses the current kubeconfig. docs/upgrades.md explains the rules.

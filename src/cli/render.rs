@@ -38,10 +38,11 @@ use pki_folder::PkiFolder;
 /// refer to. Give the ControlPlane of each NodePool, and each EtcdCluster that a ControlPlane refers to.
 ///
 /// OUTPUT/MACHINE/ has the machine's files, each at its path on the machine and with its mode, but no special bits.
-/// OUTPUT/MACHINE.json has the same files in one document, each with its owner, its hash and what has to be
-/// restarted when it changes. OUTPUT/MACHINE.user-data is the user data to boot the machine from. With the same
-/// certificates and founding, it is byte for byte what the operator publishes. OUTPUT/workload-objects.yaml has
-/// the objects that the operator creates in the new cluster. The next run lists what has changed.
+/// OUTPUT/MACHINE.json has the same files in one document, each with its owner, its hash and what has to be restarted
+/// when it changes. OUTPUT/MACHINE.user-data is the user data to boot the machine from. With the same certificates,
+/// initial etcd members and cluster token, it is byte for byte what the operator publishes.
+/// OUTPUT/workload-objects.yaml has the objects that the operator creates in the new cluster. The next run lists what
+/// has changed.
 ///
 /// With several objects, each has a directory of its own in OUTPUT, such as controlplane-NAME. A machine whose
 /// name is taken there, such as "pki", gets an underscore: OUTPUT/pki_/.
@@ -55,7 +56,7 @@ use pki_folder::PkiFolder;
 /// keys, NAME-encryption with the key for Secrets in etcd (profile Hardened), NAME-MACHINE-certs, and NAME-kubeconfig
 /// with the administrators' kubeconfig in "value". To use your own CAs, put them there first. With tls.crt alone, render
 /// writes what you have to sign to NAME-ca-csr and so on; put the certificates into the directory of the CA.
-/// NAME-founding.json has the founders of the etcd cluster and its token; for an EtcdCluster it is
+/// NAME-founding.json has the initial members of the etcd cluster and its token; for an EtcdCluster it is
 /// NAME-etcd-ledger.json. Once it exists, render never creates CAs again.
 ///
 /// The output has private keys, so render creates directories with mode 0700.

@@ -26,7 +26,7 @@ const RELEASE_SECONDS: u32 = 30 * 60;
 /// Take a machine out of its cluster, and erase Kubernetes on it.
 ///
 /// Has the operator remove the machine's etcd member and Node, and waits for that. Then it deletes the machine's keys, settings and
-/// etcd data over SSH. Programs, images and mounted volumes stay. You are asked to type the machine's name.
+/// etcd data over SSH. Binaries, images and mounted volumes stay. You are asked to type the machine's name.
 #[derive(Args)]
 pub(super) struct Reset {
     /// Name of a ControlPlane, or else of an EtcdCluster, or else of a NodePool.

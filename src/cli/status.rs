@@ -41,9 +41,9 @@ pub use render::{headline, render};
 /// unusual. Without NAME, lists the fleet: on a terminal as a table, with those that need you on top, and otherwise as one
 /// line per control plane.
 ///
-/// Exit code: 0 when everything is ready; 1 while Seedbed is working or waits for machines; 2 when a person
-/// has to act (a wrong spec, a rollout that has failed or waits for you, paused, etcd has lost quorum), when
-/// there is no control plane, or when it cannot be read. A plan that no change of the spec has asked for does not count.
+/// Exit code: 0 when everything is ready; 1 while Seedbed is working or waits for machines; 2 when you have to act (a
+/// wrong spec, a rollout that has failed or waits for you, paused, etcd has lost quorum), when there is no control
+/// plane, or when it cannot be read. A plan that no change of the spec has asked for does not count.
 #[derive(Args)]
 pub(super) struct Status {
     /// Name of a ControlPlane, or else of a NodePool or an EtcdCluster.

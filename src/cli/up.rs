@@ -36,7 +36,7 @@ use crate::resolve::fields::{Content, source_references};
 /// Make a cluster that manages itself, from servers with SSH.
 ///
 /// FILE has one ControlPlane with its NodePools, Secrets and ConfigMaps, as `seedbed init` prints them. Needs no seed, and no registry
-/// for Seedbed: the machines make its image from this program.
+/// for Seedbed: the machines make its image from this binary.
 ///
 /// You can interrupt it, and run it again at any time. It then applies FILE, sets up new machines, and gives the cluster this
 /// build of Seedbed, unless Helm has taken the installation over.

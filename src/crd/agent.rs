@@ -10,7 +10,7 @@ use super::rules;
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = rules::agent_keeps_port())]
 pub struct Agent {
-    /// Run the agent. Machines get it when they boot from their Secrets again. Default false.
+    /// Run the agent. Machines get it at first boot; `seedbed deliver` adds it to a running one. Default false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
     /// Image of the agent. Default: the operator's image, so that agents follow its upgrades.

@@ -128,7 +128,7 @@ pub struct BackupStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub request: Option<String>,
-    /// The minor release for whose upgrade a backup has been taken, such as `v1.37`, while that upgrade is under way.
+    /// The minor version for whose upgrade a backup has been taken, such as `v1.37`, while that upgrade is under way.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub before_upgrade: Option<String>,

@@ -86,8 +86,8 @@ use super::{
 )]
 #[serde(rename_all = "camelCase")]
 pub struct ControlPlaneSpec {
-    /// Kubernetes version, an exact patch release such as `v1.37.1`. Any later one is an upgrade, which goes through the minor
-    /// releases in between. It can go back to any patch release of its minor.
+    /// Exact Kubernetes version, such as `v1.37.1`. Any later one is an upgrade, which goes through the minor versions in
+    /// between. It can go back to any patch version of its minor.
     #[schemars(length(min = 1, max = 32))]
     #[x_kube(validation = rules::kubernetes_version())]
     pub version: String,

@@ -25,11 +25,11 @@ pub struct ControlPlaneStatus {
     #[schemars(length(max = 32))]
     pub version: Option<String>,
     /// Version that all API servers run already, while `version` waits for kubelets that have yet to get their settings of it.
-    /// An earlier minor release is refused from then on.
+    /// An earlier minor version is refused from then on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32))]
     pub api_server_version: Option<String>,
-    /// Versions in the machine configs. An upgrade to a later minor release goes through those before it.
+    /// Versions in the machine configs. An upgrade to a later minor version goes through those before it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub published: Option<PublishedVersions>,
     /// Machines that serve or will serve, without spares.
@@ -83,7 +83,7 @@ pub struct ControlPlaneStatus {
     /// What the store of `spec.backup` holds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<super::BackupStatus>,
-    /// The copy of keys and ledger that outlives this object.
+    /// The copy of keys and membership record that outlives this object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kept: Option<KeptStatus>,
     /// Every image that the cluster needs, with its tag.
@@ -194,7 +194,7 @@ pub struct ServedCertificate {
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AgentStatus {
-    /// Release of the agent.
+    /// Version of the agent.
     #[schemars(length(max = 64))]
     pub version: String,
     /// When the agent last answered, RFC 3339. Absent while it answers.
@@ -227,7 +227,7 @@ pub struct CertificatesStatus {
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct KeptStatus {
-    /// Name of its Secret, which stays until a person deletes it.
+    /// Name of its Secret, which stays until you delete it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub secret_name: Option<String>,

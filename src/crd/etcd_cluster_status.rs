@@ -25,7 +25,7 @@ pub struct EtcdClusterStatus {
     /// Revision of etcd's store when this status was written.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<i64>,
-    /// Revision of the store before somebody restored an older disk or snapshot. Seedbed changes no member
+    /// Revision of the store before an older disk or snapshot was restored. Seedbed changes no member
     /// until the annotation `seedbed.dev/accept-rollback` has this value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_revision: Option<i64>,
@@ -66,7 +66,7 @@ pub struct EtcdClusterStatus {
     /// What the store of `spec.backup` holds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<super::BackupStatus>,
-    /// The copy of keys and ledger that outlives this object, if it has machines of its own.
+    /// The copy of keys and membership record that outlives this object, if it has machines of its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kept: Option<super::KeptStatus>,
     /// Decisions of the operator that must never get lost. Written before the operator acts.
@@ -170,7 +170,7 @@ pub enum MemberRole {
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Ledger {
-    /// How the cluster was founded.
+    /// How the cluster was bootstrapped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub founding: Option<Founding>,
     /// The etcd member of a machine.
@@ -182,7 +182,7 @@ pub struct Ledger {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 1024), inner(length(min = 1, max = 16)))]
     pub tombstones: Vec<String>,
-    /// Generation of the newest member that is not a founder. Names are never reused.
+    /// Generation of the newest member that is not an initial member. Names are never reused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_generation: Option<i64>,
     /// Machines whose new members did not start, with the number of attempts.
@@ -200,7 +200,7 @@ pub struct Ledger {
     #[schemars(length(max = 64))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["machine".into()]))]
     pub reimaged_machines: Vec<Announcement>,
-    /// The same as earlier releases recorded it. It stays until the annotation changes.
+    /// The same as earlier versions of Seedbed recorded it. It stays until the annotation changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reimaged: Option<AnnouncedValue>,
     /// Keyspaces of the ControlPlanes that use this cluster or used it before.
@@ -263,7 +263,7 @@ pub struct Join {
     pub machine: String,
     /// Number of members that did not start on it.
     pub attempts: i32,
-    /// Seedbed removed its last member because that was silent or corrupt. So nobody is about to reinstall the machine, and its
+    /// Seedbed removed its last member as unreachable or corrupt. So the machine is not about to be reimaged, and its
     /// agent may start the next member beside the old data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rejoins: Option<bool>,
@@ -296,10 +296,10 @@ pub struct AnnouncedValue {
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Founding {
-    /// `--initial-cluster-token`, unique to this founding. Not a credential.
+    /// `--initial-cluster-token`, unique to this bootstrap. Not a credential.
     #[schemars(length(max = 128))]
     pub token: String,
-    /// The founding members.
+    /// The initial members.
     #[schemars(length(max = 64))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub members: Vec<FoundingMember>,
@@ -325,13 +325,13 @@ pub struct MemberSlot {
     /// Name of the machine.
     #[schemars(length(max = 63))]
     pub machine: String,
-    /// 0 for founders. Later members are numbered in the order in which they joined the cluster.
+    /// 0 for initial members. Later members are numbered in the order in which they joined the cluster.
     pub generation: i64,
-    /// Name of the member. A founder has the name of its machine.
+    /// Name of the member. An initial member has the name of its machine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
     pub name: Option<String>,
-    /// Its peer URL. For founders, see `founding`.
+    /// Its peer URL. For initial members, see `founding`.
     #[serde(default, rename = "peerURL", skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     pub peer_url: Option<String>,
@@ -341,7 +341,7 @@ pub struct MemberSlot {
     pub member_id: Option<String>,
     /// This member has answered at least once.
     pub started: bool,
-    /// It was added as a learner and is a voter now. Founders are always voters.
+    /// It was added as a learner and is a voter now. Initial members are always voters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub promoted: Option<bool>,
 }
@@ -350,8 +350,8 @@ pub struct MemberSlot {
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PendingOperation {
-    /// Kind of the operation: AddLearner, Promote, Remove or MoveLeader; or Window, while the machine may restart and no
-    /// member changes.
+    /// Kind of the operation: AddLearner, Promote, Remove or MoveLeader; or Window, a restart lock: the machine may
+    /// restart and no member changes.
     #[schemars(length(max = 64))]
     pub kind: String,
     /// The machine to change.
@@ -387,7 +387,7 @@ pub struct PendingOperation {
     /// When it was recorded, RFC 3339.
     #[schemars(schema_with = "super::schema::time")]
     pub started_at: String,
-    /// Number of attempts so far. A window has none.
+    /// Number of attempts so far. A restart lock has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attempts: Option<i32>,
     /// Why the last attempt failed.

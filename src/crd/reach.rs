@@ -23,7 +23,7 @@ pub struct Ssh {
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Installation {
-    /// containerd: an archive with the folder `bin`.
+    /// containerd: an archive with the directory `bin`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub containerd: Option<Download>,
     /// runc: the binary.

@@ -28,8 +28,8 @@ pub struct Rollout {
     #[schemars(length(max = 16))]
     pub windows: Option<Vec<RolloutWindow>>,
     /// InPlace: when to drain a Node before its kubelet restarts. Never: neither drain nor cordon it. Minor:
-    /// before another minor release. Always: also before new settings and patch releases. Default Minor, but Nodes whose taints
-    /// keep pods away are only cordoned. Where etcd is elsewhere, reimaging counts like another minor release. An EtcdCluster
+    /// before another minor version. Always: also before new settings and patch versions. Default Minor, but Nodes whose taints
+    /// keep pods away are only cordoned. Without local etcd, reimaging counts as another minor version. An EtcdCluster
     /// has no Nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain: Option<RolloutDrain>,
@@ -260,7 +260,7 @@ pub struct RolloutPlan {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32))]
     pub to: Option<String>,
-    /// What is left of an upgrade to a later minor release: all machines run the first of these before one of them gets the
+    /// What is left of an upgrade to a later minor version: all machines run the first of these before one of them gets the
     /// next.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(min = 1, max = 256)))]

@@ -14,7 +14,7 @@ use super::{
 #[serde(rename_all = "camelCase")]
 pub struct WorkerRollout {
     /// OnBoot: a worker changes when it boots from its Secret again. InPlace: kubelets restart with new files, and in another
-    /// release where `kubelet.source` is set, for which each worker needs an agent. Reprovision: Seedbed drains and releases
+    /// version where `kubelet.source` is set, for which each worker needs an agent. Reprovision: Seedbed drains and releases
     /// workers that run an older version or machine config, to be reimaged. The last two only for listed pools. Default
     /// OnBoot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -31,8 +31,8 @@ pub struct WorkerRollout {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     pub windows: Option<Vec<RolloutWindow>>,
-    /// InPlace: when to drain a Node before its kubelet restarts. Never: do not drain it. Minor: before another minor release.
-    /// Always: also before new settings and patch releases. Workers that are reimaged are always drained. Default Minor.
+    /// InPlace: when to drain a Node before its kubelet restarts. Never: do not drain it. Minor: before another minor version.
+    /// Always: also before new settings and patch versions. Workers that are reimaged are always drained. Default Minor.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain: Option<RolloutDrain>,
     /// How to handle files that were edited on a worker. Report: they stay, `status.machines` names them, and rollouts
@@ -75,7 +75,7 @@ pub struct WorkerPlan {
     /// Changes with the spec of the pool or of its ControlPlane, and with what they refer to.
     #[schemars(length(max = 16))]
     pub source: String,
-    /// Highest impact on a worker: Kubelet, AllPods if the kubelet gets another minor release, for which the worker is
+    /// Highest impact on a worker: Kubelet, AllPods if the kubelet gets another minor version, for which the worker is
     /// drained, or Machine if it is reimaged. Absent: not known yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub class: Option<RolloutClass>,

@@ -1,8 +1,8 @@
 //! Which peers a member is connected to. etcd's API does not tell, but its metrics do.
 //!
 //! The gauge of connections is not enough. In a member that joined a running cluster, it can stay above 0 long after a peer is
-//! gone (`etcd_model` found this), and for minutes if a peer hangs. So a leader must also receive data from a peer: every live
-//! one answers heartbeats.
+//! gone, and for minutes if a peer hangs. So a leader must also receive data from a peer: every live one answers
+//! heartbeats.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

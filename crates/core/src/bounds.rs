@@ -91,7 +91,7 @@ bounds! {
 
     AnnouncementBytes = 4_096 Bytes, "annotation `seedbed.dev/reimaged`",
         "ignored; `MembershipSettled` says so";
-    LedgerBytes = 524_288 Bytes, "the ledger ConfigMap", "not read; `FoundingHalted` says so";
+    LedgerBytes = 524_288 Bytes, "the ConfigMap with the membership record", "not read; `FoundingHalted` says so";
     LabelledSecrets = 2_048 Items, "Secrets with the label of one object, whoever owns them",
         "the object is not reconciled until there are fewer; the log says so";
     SeedAnswersBytes = 16_777_216 Bytes,
@@ -112,16 +112,20 @@ bounds! {
     ReferencedBytes = 2_097_152 Bytes, "content of all ConfigMaps and Secrets that one object uses, each key once",
         "content beyond the limit is not read; `Stalled` names the field";
     Certificates = 16 Items, "certificates under one key of a Secret, of a CA or signed by one whose key is elsewhere",
-        "refused in words";
-    CertificatesBytes = 65_536 Bytes, "such certificates together, PEM", "refused in words, unread";
-    EncryptionKeys = 16 Items, "keys in the Secret `<control plane>-encryption`", "refused in words";
+        "rejected with an explanation";
+    CertificatesBytes = 65_536 Bytes, "such certificates together, PEM",
+        "not read; rejected with an explanation";
+    EncryptionKeys = 16 Items, "keys in the Secret `<control plane>-encryption`",
+        "rejected with an explanation";
     MaintenanceWindows = 16 Items, "entries of `spec.rollout.windows`", "rejected with an explanation";
     MachineFilesBytes = 2_097_152 Bytes, "the user's files on one machine, repeated content included",
         "rejected with an explanation before anything is copied";
 
     // Machines as JSON.
-    MachineSpecBytes = 4_194_304 Bytes, "a machine as JSON, as `seedbed render` has written it", "refused in words, unread";
-    MachineSpecFiles = 256 Items, "files of a machine as JSON", "refused in words";
+    MachineSpecBytes = 4_194_304 Bytes, "a machine as JSON, as `seedbed render` has written it",
+        "not read; rejected with an explanation";
+    MachineSpecFiles = 256 Items, "files of a machine as JSON",
+        "rejected with an explanation";
 
     // Rendering and patches.
     YamlDepth = 32 Depth, "YAML of a patch, a stored kubeconfig, a kubeadm configuration or a manifest", "rejected with an explanation";
@@ -163,7 +167,7 @@ bounds! {
         "not read completely; the call fails";
     AnswerMilliseconds = 5_000 Milliseconds, "a call to a workload API server", "the call fails";
     ReadinessMilliseconds = 3_000 Milliseconds, "the question whether a workload API server is ready",
-        "it counts as silent";
+        "it counts as unreachable";
     HandshakeMilliseconds = 3_000 Milliseconds, "a connection that shows when a machine's certificate expires",
         "its expiry is not known";
     ShownCertificateBytes = 16_384 Bytes, "a serving certificate of a machine", "its expiry is not known";
@@ -184,7 +188,7 @@ bounds! {
         "no other Node is approved while all of them may still register; later the oldest are forgotten";
     Nodes = 5_000 Items, "Nodes of a workload cluster that are listed",
         "the others are ignored; no serving certificate is approved, because another Node may have the address, and no upgrade \
-         to a later minor release begins";
+         to a later minor version begins";
     ListBytes = 16_777_216 Bytes, "data kept of the Nodes of one pool",
         "the largest Nodes are neither labelled nor drained; the pool's status says so";
     KeptBytes = 4_194_304 Bytes,
@@ -202,18 +206,18 @@ bounds! {
         "the others are removed once there are fewer";
 
     // Agents on machines.
-    ReportMilliseconds = 3_000 Milliseconds, "a question to an agent", "the agent counts as silent";
+    ReportMilliseconds = 3_000 Milliseconds, "a question to an agent", "the agent counts as unreachable";
     ReportedFiles = 1_024 Items, "files in an agent's report", "the report is ignored; `AgentsConnected` says so";
-    ForeignManifests = 16 Items, "manifests in a machine's folder of static pods that are not from its machine config",
+    ForeignManifests = 16 Items, "manifests in a machine's directory of static pods that are not from its machine config",
         "the others are not named";
     UsersDeviations = 16 Items, "files of a user on a machine that are not as they should be", "the others are not named";
     ManifestName = 255 Bytes, "name of such a manifest", "ignored: no file has a longer name";
-    AgentRelease = 64 Characters, "release of an agent", "truncated";
+    AgentRelease = 64 Characters, "version of an agent", "truncated";
     WorkerMessage = 160 Characters, "what the agent of a worker says of an error, or of a change", "truncated";
     WorkersTextBytes = 131_072 Bytes, "edited files that the status of a NodePool names, and reasons why workers are left out, together",
         "the others are not named";
-    KubeletBytes = 134_217_728 Bytes, "the program of a kubelet that a machine fetches", "not read completely, and not installed";
-    KubeletMilliseconds = 300_000 Milliseconds, "the download of such a program", "ended; the kubelet stays as it is";
+    KubeletBytes = 134_217_728 Bytes, "a kubelet binary that a machine fetches", "not read completely, and not installed";
+    KubeletMilliseconds = 300_000 Milliseconds, "the download of such a binary", "ended; the kubelet stays as it is";
     ReportedHash = 64 Characters, "SHA-256 of a file in an agent's report", "truncated; the agent refuses to replace the file";
 
     // etcd members.
@@ -233,8 +237,9 @@ bounds! {
 
     // Stores of backups.
     StoreMilliseconds = 60_000 Milliseconds,
-        "a list of backups, the upload of one part of 5 MiB, or any silence of their store", "the backup fails, and is tried again";
-    StoreAnswerBytes = 4_194_304 Bytes, "an answer of an S3 server, except a snapshot or a capsule", "not read completely; the call fails";
+        "a list of backups, the upload of one part of 5 MiB, or any wait for their store", "the backup fails, and is tried again";
+    StoreAnswerBytes = 4_194_304 Bytes, "an answer of an S3 server, except a snapshot or the keys and specs in a backup",
+        "not read completely; the call fails";
     StoredFiles = 10_000 Items, "files in the directory with the backups of one cluster", "no backup is taken or read";
     BackupMilliseconds = 3_600_000 Milliseconds, "taking or reading one backup", "ended; nothing is left of a new one";
     BackupBytes = 34_359_738_368 Bytes, "the database in a backup", "neither written nor read";
@@ -252,11 +257,15 @@ bounds! {
         "rejected with status 431";
     ScrapesPerSecond = 50 Items, "requests for metrics that the operator answers per second", "they wait for their turn";
     ChangeBytes = 1_048_576 Bytes, "new files that the operator sends to an agent", "rejected with status 413";
-    ManifestBytes = 16_777_216 Bytes, "a manifest for `seedbed render` or `seedbed diff`", "refused in words, unread";
-    ManifestNodes = 262_144 Items, "nodes of all YAML documents in such a manifest", "refused in words";
-    CapsuleBytes = 16_777_216 Bytes, "keys, ledger and specs of one cluster, with what they refer to, in a backup or for `seedbed move`",
-        "refused in words";
-    KubeadmConfigBytes = 1_048_576 Bytes, "a kubeadm configuration for `seedbed import`", "refused in words, unread";
+    ManifestBytes = 16_777_216 Bytes, "a manifest for `seedbed render` or `seedbed diff`",
+        "not read; rejected with an explanation";
+    ManifestNodes = 262_144 Items, "nodes of all YAML documents in such a manifest",
+        "rejected with an explanation";
+    CapsuleBytes = 16_777_216 Bytes,
+        "keys, membership record and specs of one cluster, with what they refer to, in a backup or for `seedbed move`",
+        "rejected with an explanation";
+    KubeadmConfigBytes = 1_048_576 Bytes, "a kubeadm configuration for `seedbed import`",
+        "not read; rejected with an explanation";
 }
 
 #[cfg(any(test, feature = "fixtures"))]

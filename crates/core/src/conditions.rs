@@ -32,7 +32,7 @@ types! {
     READY = "Ready"
     /// The operator is working on the object, or waits for something.
     RECONCILING = "Reconciling"
-    /// The operator cannot continue until a person acts.
+    /// The operator cannot continue until you act.
     STALLED = "Stalled"
     /// The API server, or etcd, serves requests, whatever the spec and a rollout wait for.
     AVAILABLE = "Available"
@@ -45,7 +45,7 @@ types! {
     QUORUM_HEALTHY = "QuorumHealthy"
     /// The number of voters is odd.
     ODD_MEMBERS = "OddMembers"
-    /// The etcd cluster exists: one of its founders has answered.
+    /// The etcd cluster exists: one of its initial members has answered.
     FOUNDED = "Founded"
     /// The members are as wanted, and no change is in progress. Otherwise the message names the step in
     /// progress, and the rule that holds back each other step.
@@ -112,7 +112,7 @@ reasons! {
     Moving
     /// The spec has an invalid value. The message names the field and the fix.
     InvalidSpec
-    /// The spec uses a feature that this release does not have.
+    /// The spec uses a feature that this version of Seedbed does not have.
     NotYetSupported
     /// A required Secret, ConfigMap or key is missing or unusable. The message names it.
     MissingInput
@@ -120,7 +120,7 @@ reasons! {
     InvalidObject
     /// The operator is issuing certificates.
     IssuingCertificates
-    /// The operator is recording the founding of the etcd cluster.
+    /// The operator is recording the initial members of the etcd cluster.
     AwaitingFounding
     /// The EtcdCluster of the ControlPlane does not exist or is not ready to be used.
     AwaitingEtcdCluster
@@ -150,7 +150,7 @@ reasons! {
     /// etcd's database has reached its quota, so etcd takes no writes until there is space. The operator compacts and defragments it.
     /// If that frees too little, the message names the quota to raise.
     DatabaseFull
-    /// etcd has found the data of a member corrupt, and takes no writes until that member is replaced and a person has disarmed
+    /// etcd has found the data of a member corrupt, and takes no writes until that member is replaced and you have disarmed
     /// the alarm.
     DataCorrupt
     /// The operator is adding, promoting or removing etcd members, or is about to. Or it leaves them as they are while a
@@ -165,10 +165,10 @@ reasons! {
     /// A member has another ID than recorded, or the cluster has an unknown member. The operator changes
     /// nothing.
     IdentityMismatch
-    /// etcd's data is older than before. The operator changes nothing until a person accepts this.
+    /// etcd's data is older than before. The operator changes nothing until you accept this.
     RolledBack
-    /// The record of the founding is missing or contradictory, or the ControlPlane of the EtcdCluster was deleted without it.
-    /// The operator does not found the cluster again.
+    /// The record of the initial members is missing or contradictory, or the ControlPlane of the EtcdCluster was deleted
+    /// without it. The operator does not bootstrap the cluster again.
     FoundingHalted
     /// The agents of some machines do not answer. The message names them.
     AgentSilent
@@ -189,9 +189,9 @@ reasons! {
     UnexpectedManifest
     /// A machine's disk is almost full, and nothing restarts there. The rollout resumes once you free space.
     DiskPressure
-    /// The kubelet of the next release would not start on a machine. The message says what to do.
+    /// The kubelet of the next version would not start on a machine. The message says what to do.
     MachineUnfit
-    /// A machine runs another version or an older machine config, has files that somebody has edited, does not take new ones,
+    /// A machine runs another version or an older machine config, has edited files, does not take new ones,
     /// or has a wrong clock.
     Outdated
     /// Another problem blocks this one.

@@ -39,7 +39,7 @@ pub(super) struct Status {
     pub(super) phase: Option<RolloutPhase>,
     /// What happens now.
     pub(super) headline: String,
-    /// What is left of an upgrade to a later minor release.
+    /// What is left of an upgrade to a later minor version.
     pub(super) releases: Vec<String>,
     /// Each machine by its name, with what it runs and what it gets. `None`: it is up to date.
     pub(super) machines: Vec<(String, Option<String>)>,

@@ -54,7 +54,7 @@ events! {
     /// The operator uses a CA, service-account keys or encryption keys that it did not create. Whoever created them controls
     /// the cluster.
     KeysAdopted = Normal "Adopting" on "ControlPlane, EtcdCluster"
-    /// Certificates are to be signed by somebody else, as the key of their CA is not in the seed. The note names the Secret
+    /// Certificates have to be signed externally, as the key of their CA is not in the seed. The note names the Secret
     /// with the requests, or what is wrong with a certificate.
     SigningRequested = Normal "Requesting" on "ControlPlane"
     /// A machine has no etcd member and no Node any more. You may take it away.
@@ -64,19 +64,19 @@ events! {
     FilesReplaced = Normal "Renewing" on "ControlPlane, EtcdCluster, NodePool"
     /// The agent of a machine stops its API server, because its etcd member is about to be removed.
     ApiServerStopped = Normal "Stopping" on "ControlPlane"
-    /// Somebody had edited files of a machine, and its agent gets Seedbed's again, as `rollout.driftPolicy` says. The note names
+    /// Files of a machine were edited, and its agent gets Seedbed's again, as `rollout.driftPolicy` says. The note names
     /// the files.
     EditsOverwritten = Normal "Restoring" on "ControlPlane, EtcdCluster, NodePool"
     /// Nodes had other taints than the spec says. The operator gave them those of the spec. The note names the field to change
     /// instead.
     TaintsRestored = Normal "Restoring" on "ControlPlane, NodePool"
-    /// Nodes lacked labels of the spec, or somebody had given them other values. The operator gave them those of the spec. The
+    /// Nodes lacked labels of the spec, or had other values for them. The operator gave them those of the spec. The
     /// note names the field to change instead.
     LabelsRestored = Normal "Restoring" on "ControlPlane, NodePool"
-    /// Somebody had changed or deleted what kubeadm makes in a new cluster, such as kube-proxy. The operator has restored it. The
-    /// note names the objects, and the fields that turn addons off.
+    /// Objects that kubeadm creates in a new cluster, such as kube-proxy, were changed or deleted. The operator has restored
+    /// them. The note names the objects, and the fields that turn addons off.
     ObjectsRestored = Normal "Restoring" on "ControlPlane"
-    /// Somebody changed the spec of an EtcdCluster that a ControlPlane owns. The operator changed it back.
+    /// The spec of an EtcdCluster that a ControlPlane owns was edited. The operator changed it back.
     FollowsControlPlane = Normal "Restoring" on "EtcdCluster"
     /// The operator starts or has finished a change of etcd members.
     MembershipChanging = Normal "ChangingMembership" on "EtcdCluster"
@@ -84,7 +84,7 @@ events! {
     StepHeld = Warning "ChangingMembership" on "EtcdCluster"
     /// A ControlPlane is gone and its keys are left in etcd. The note says how to delete them.
     KeyspaceOrphaned = Warning "Sharing" on "EtcdCluster"
-    /// The operator deleted the keys of a deleted ControlPlane, as a person had confirmed.
+    /// The operator deleted the keys of a deleted ControlPlane, after you confirmed it.
     KeyspaceRemoved = Normal "Sharing" on "EtcdCluster"
     /// A backup is in the store. The note names it.
     BackupTaken = Normal "BackingUp" on "EtcdCluster"
@@ -102,10 +102,11 @@ events! {
     JoinRefused = Warning "Denying" on "NodePool"
     /// The operator drained and deleted a Node.
     NodeDeleted = Normal "Draining" on "ControlPlane, NodePool"
-    /// A pool of an earlier release was deleted before the operator had taken over its Nodes. They stay as they are. The note
-    /// says how to find them.
+    /// A pool from an earlier version of Seedbed was deleted before the operator had taken over its Nodes. They stay as they
+    /// are. The note says how to find them.
     NodesLeft = Warning "Deleting" on "NodePool"
-    /// The machines run the cluster of a deleted object with the same name, and the operator has restored its keys and ledger.
+    /// The machines run the cluster of a deleted object with the same name, and the operator has restored its keys and
+    /// membership record.
     TakenBack = Normal "Restoring" on "ControlPlane, EtcdCluster"
 }
 

@@ -51,9 +51,8 @@ const SHUTDOWN_DELAY: &str = "15s";
 /// How long it then takes to end its watches, so that clients do not all reconnect to the other API servers at once.
 const WATCH_GRACE: &str = "10s";
 
-/// Validity of certificates that the controller manager signs, mostly for kubelets. It is short because a CA can be replaced
-/// only once all certificates that it has signed are renewed. Kubelets renew theirs after 70 to 90 % of it, so a machine may
-/// be off for nine days.
+/// Validity of certificates that the controller manager signs, mostly for kubelets. They cannot be revoked, so this limits
+/// how long an old one stays usable. Kubelets renew theirs after 70 to 90 % of it, so a machine may be off for nine days.
 const SIGNING_DURATION: &str = "2160h";
 
 const AUDIT_FOLDER: &str = "/var/log/kubernetes/audit";
