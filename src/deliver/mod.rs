@@ -81,7 +81,7 @@ pub(crate) struct Options {
     #[arg(long)]
     pub again: bool,
 
-    /// Seedbed's Linux binary for the machines, from which they make its image. Default: this program.
+    /// Seedbed's Linux binary for the machines, from which they make its image. Default: this binary.
     #[arg(long, value_name = "FILE")]
     pub binary: Option<PathBuf>,
 }
