@@ -147,7 +147,7 @@ spec:
                 description: The agent that reports and updates the files of control-plane machines.
                 properties:
                   enabled:
-                    description: Run the agent. Machines get it when they boot from their Secrets again. Default false.
+                    description: Run the agent. Machines get it at first boot; `seedbed deliver` adds it to a running one. Default false.
                     type: boolean
                   image:
                     description: "Image of the agent. Default: the operator's image, so that agents follow its upgrades."
@@ -1244,7 +1244,7 @@ spec:
                               rule: self.matches('^https://[!-~]+$')
                         type: object
                       containerd:
-                        description: "containerd: an archive with the folder `bin`."
+                        description: "containerd: an archive with the directory `bin`."
                         properties:
                           sha256:
                             additionalProperties:
@@ -1641,7 +1641,7 @@ spec:
                     - null
                     type: string
                   drain:
-                    description: "InPlace: when to drain a Node before its kubelet restarts. Never: neither drain nor cordon it. Minor:\nbefore another minor release. Always: also before new settings and patch releases. Default Minor, but Nodes whose taints\nkeep pods away are only cordoned. Where etcd is elsewhere, reimaging counts like another minor release. An EtcdCluster\nhas no Nodes."
+                    description: "InPlace: when to drain a Node before its kubelet restarts. Never: neither drain nor cordon it. Minor:\nbefore another minor version. Always: also before new settings and patch versions. Default Minor, but Nodes whose taints\nkeep pods away are only cordoned. Without local etcd, reimaging counts as another minor version. An EtcdCluster\nhas no Nodes."
                     enum:
                     - Never
                     - Minor
@@ -1889,7 +1889,7 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               version:
-                description: "Kubernetes version, an exact patch release such as `v1.37.1`. Any later one is an upgrade, which goes through the minor\nreleases in between. It can go back to any patch release of its minor."
+                description: "Exact Kubernetes version, such as `v1.37.1`. Any later one is an upgrade, which goes through the minor versions in\nbetween. It can go back to any patch version of its minor."
                 maxLength: 32
                 minLength: 1
                 type: string
@@ -1976,14 +1976,14 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               apiServerVersion:
-                description: "Version that all API servers run already, while `version` waits for kubelets that have yet to get their settings of it.\nAn earlier minor release is refused from then on."
+                description: "Version that all API servers run already, while `version` waits for kubelets that have yet to get their settings of it.\nAn earlier minor version is refused from then on."
                 maxLength: 32
                 type: string
               backup:
                 description: What the store of `spec.backup` holds.
                 properties:
                   beforeUpgrade:
-                    description: The minor release for whose upgrade a backup has been taken, such as `v1.37`, while that upgrade is under way.
+                    description: The minor version for whose upgrade a backup has been taken, such as `v1.37`, while that upgrade is under way.
                     maxLength: 64
                     type: string
                   bytes:
@@ -2127,14 +2127,14 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               kept:
-                description: The copy of keys and ledger that outlives this object.
+                description: The copy of keys and membership record that outlives this object.
                 properties:
                   message:
                     description: Why the copy cannot be written, or why another one is not used.
                     maxLength: 4096
                     type: string
                   secretName:
-                    description: Name of its Secret, which stays until a person deletes it.
+                    description: Name of its Secret, which stays until you delete it.
                     maxLength: 253
                     type: string
                   takenBack:
@@ -2157,7 +2157,7 @@ spec:
                           maxLength: 40
                           type: string
                         version:
-                          description: Release of the agent.
+                          description: Version of the agent.
                           maxLength: 64
                           type: string
                       required:
@@ -2250,7 +2250,7 @@ spec:
                 format: int64
                 type: integer
               published:
-                description: Versions in the machine configs. An upgrade to a later minor release goes through those before it.
+                description: Versions in the machine configs. An upgrade to a later minor version goes through those before it.
                 properties:
                   etcdImageTag:
                     description: Tag of etcd's image, where `spec.etcd` has none.
@@ -2369,7 +2369,7 @@ spec:
                         - name
                         x-kubernetes-list-type: map
                       releases:
-                        description: "What is left of an upgrade to a later minor release: all machines run the first of these before one of them gets the\nnext."
+                        description: "What is left of an upgrade to a later minor version: all machines run the first of these before one of them gets the\nnext."
                         items:
                           maxLength: 256
                           minLength: 1

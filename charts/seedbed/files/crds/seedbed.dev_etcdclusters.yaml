@@ -53,7 +53,7 @@ spec:
                 description: The agent that reports and updates the files of the machines.
                 properties:
                   enabled:
-                    description: Run the agent. Machines get it when they boot from their Secrets again. Default false.
+                    description: Run the agent. Machines get it at first boot; `seedbed deliver` adds it to a running one. Default false.
                     type: boolean
                   image:
                     description: "Image of the agent. Default: the operator's image, so that agents follow its upgrades."
@@ -542,7 +542,7 @@ spec:
                               rule: self.matches('^https://[!-~]+$')
                         type: object
                       containerd:
-                        description: "containerd: an archive with the folder `bin`."
+                        description: "containerd: an archive with the directory `bin`."
                         properties:
                           sha256:
                             additionalProperties:
@@ -905,7 +905,7 @@ spec:
                     - null
                     type: string
                   drain:
-                    description: "InPlace: when to drain a Node before its kubelet restarts. Never: neither drain nor cordon it. Minor:\nbefore another minor release. Always: also before new settings and patch releases. Default Minor, but Nodes whose taints\nkeep pods away are only cordoned. Where etcd is elsewhere, reimaging counts like another minor release. An EtcdCluster\nhas no Nodes."
+                    description: "InPlace: when to drain a Node before its kubelet restarts. Never: neither drain nor cordon it. Minor:\nbefore another minor version. Always: also before new settings and patch versions. Default Minor, but Nodes whose taints\nkeep pods away are only cordoned. Without local etcd, reimaging counts as another minor version. An EtcdCluster\nhas no Nodes."
                     enum:
                     - Never
                     - Minor
@@ -1056,7 +1056,7 @@ spec:
                 description: What the store of `spec.backup` holds.
                 properties:
                   beforeUpgrade:
-                    description: The minor release for whose upgrade a backup has been taken, such as `v1.37`, while that upgrade is under way.
+                    description: The minor version for whose upgrade a backup has been taken, such as `v1.37`, while that upgrade is under way.
                     maxLength: 64
                     type: string
                   bytes:
@@ -1183,14 +1183,14 @@ spec:
                 maxLength: 16
                 type: string
               kept:
-                description: The copy of keys and ledger that outlives this object, if it has machines of its own.
+                description: The copy of keys and membership record that outlives this object, if it has machines of its own.
                 properties:
                   message:
                     description: Why the copy cannot be written, or why another one is not used.
                     maxLength: 4096
                     type: string
                   secretName:
-                    description: Name of its Secret, which stays until a person deletes it.
+                    description: Name of its Secret, which stays until you delete it.
                     maxLength: 253
                     type: string
                   takenBack:
@@ -1203,10 +1203,10 @@ spec:
                 description: Decisions of the operator that must never get lost. Written before the operator acts.
                 properties:
                   founding:
-                    description: How the cluster was founded.
+                    description: How the cluster was bootstrapped.
                     properties:
                       members:
-                        description: The founding members.
+                        description: The initial members.
                         items:
                           description: A founding member, as in `--initial-cluster`.
                           properties:
@@ -1228,7 +1228,7 @@ spec:
                         - name
                         x-kubernetes-list-type: map
                       token:
-                        description: "`--initial-cluster-token`, unique to this founding. Not a credential."
+                        description: "`--initial-cluster-token`, unique to this bootstrap. Not a credential."
                         maxLength: 128
                         type: string
                     required:
@@ -1249,7 +1249,7 @@ spec:
                           maxLength: 63
                           type: string
                         rejoins:
-                          description: "Seedbed removed its last member because that was silent or corrupt. So nobody is about to reinstall the machine, and its\nagent may start the next member beside the old data."
+                          description: "Seedbed removed its last member as unreachable or corrupt. So the machine is not about to be reimaged, and its\nagent may start the next member beside the old data."
                           type: boolean
                       required:
                       - attempts
@@ -1312,7 +1312,7 @@ spec:
                     - uid
                     x-kubernetes-list-type: map
                   lastGeneration:
-                    description: Generation of the newest member that is not a founder. Names are never reused.
+                    description: Generation of the newest member that is not an initial member. Names are never reused.
                     format: int64
                     type: integer
                   lastReplacement:
@@ -1321,7 +1321,7 @@ spec:
                     maxLength: 40
                     type: string
                   reimaged:
-                    description: The same as earlier releases recorded it. It stays until the annotation changes.
+                    description: The same as earlier versions of Seedbed recorded it. It stays until the annotation changes.
                     properties:
                       generation:
                         description: Generation of the newest member at that time. The announcement does not apply to newer ones.
@@ -1363,7 +1363,7 @@ spec:
                       description: The etcd member of a machine.
                       properties:
                         generation:
-                          description: 0 for founders. Later members are numbered in the order in which they joined the cluster.
+                          description: 0 for initial members. Later members are numbered in the order in which they joined the cluster.
                           format: int64
                           type: integer
                         machine:
@@ -1375,15 +1375,15 @@ spec:
                           maxLength: 16
                           type: string
                         name:
-                          description: Name of the member. A founder has the name of its machine.
+                          description: Name of the member. An initial member has the name of its machine.
                           maxLength: 128
                           type: string
                         peerURL:
-                          description: Its peer URL. For founders, see `founding`.
+                          description: Its peer URL. For initial members, see `founding`.
                           maxLength: 512
                           type: string
                         promoted:
-                          description: It was added as a learner and is a voter now. Founders are always voters.
+                          description: It was added as a learner and is a voter now. Initial members are always voters.
                           type: boolean
                         started:
                           description: This member has answered at least once.
@@ -1409,7 +1409,7 @@ spec:
                     x-kubernetes-list-type: atomic
                 type: object
               lostRevision:
-                description: "Revision of the store before somebody restored an older disk or snapshot. Seedbed changes no member\nuntil the annotation `seedbed.dev/accept-rollback` has this value."
+                description: "Revision of the store before an older disk or snapshot was restored. Seedbed changes no member\nuntil the annotation `seedbed.dev/accept-rollback` has this value."
                 format: int64
                 type: integer
               machines:
@@ -1426,7 +1426,7 @@ spec:
                           maxLength: 40
                           type: string
                         version:
-                          description: Release of the agent.
+                          description: Version of the agent.
                           maxLength: 64
                           type: string
                       required:
@@ -1612,7 +1612,7 @@ spec:
                 description: The change of membership in progress.
                 properties:
                   attempts:
-                    description: Number of attempts so far. A window has none.
+                    description: Number of attempts so far. A restart lock has none.
                     format: int32
                     type: integer
                   automatic:
@@ -1623,7 +1623,7 @@ spec:
                     format: int64
                     type: integer
                   kind:
-                    description: "Kind of the operation: AddLearner, Promote, Remove or MoveLeader; or Window, while the machine may restart and no\nmember changes."
+                    description: "Kind of the operation: AddLearner, Promote, Remove or MoveLeader; or Window, a restart lock: the machine may\nrestart and no member changes."
                     maxLength: 64
                     type: string
                   machine:
@@ -1762,7 +1762,7 @@ spec:
                         - name
                         x-kubernetes-list-type: map
                       releases:
-                        description: "What is left of an upgrade to a later minor release: all machines run the first of these before one of them gets the\nnext."
+                        description: "What is left of an upgrade to a later minor version: all machines run the first of these before one of them gets the\nnext."
                         items:
                           maxLength: 256
                           minLength: 1

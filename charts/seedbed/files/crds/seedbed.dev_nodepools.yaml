@@ -54,7 +54,7 @@ spec:
                 description: "Listed pool: the agent on each machine. The ControlPlane needs agents, too."
                 properties:
                   enabled:
-                    description: Run the agent. Machines get it when they boot from their Secrets again. Default false.
+                    description: Run the agent. Machines get it at first boot; `seedbed deliver` adds it to a running one. Default false.
                     type: boolean
                   image:
                     description: "Image of the agent. Default: the operator's image, so that agents follow its upgrades."
@@ -371,7 +371,7 @@ spec:
                               rule: self.matches('^https://[!-~]+$')
                         type: object
                       containerd:
-                        description: "containerd: an archive with the folder `bin`."
+                        description: "containerd: an archive with the directory `bin`."
                         properties:
                           sha256:
                             additionalProperties:
@@ -686,7 +686,7 @@ spec:
                     - null
                     type: string
                   drain:
-                    description: "InPlace: when to drain a Node before its kubelet restarts. Never: do not drain it. Minor: before another minor release.\nAlways: also before new settings and patch releases. Workers that are reimaged are always drained. Default Minor."
+                    description: "InPlace: when to drain a Node before its kubelet restarts. Never: do not drain it. Minor: before another minor version.\nAlways: also before new settings and patch versions. Workers that are reimaged are always drained. Default Minor."
                     enum:
                     - Never
                     - Minor
@@ -719,7 +719,7 @@ spec:
                         type: boolean
                     type: object
                   strategy:
-                    description: "OnBoot: a worker changes when it boots from its Secret again. InPlace: kubelets restart with new files, and in another\nrelease where `kubelet.source` is set, for which each worker needs an agent. Reprovision: Seedbed drains and releases\nworkers that run an older version or machine config, to be reimaged. The last two only for listed pools. Default\nOnBoot."
+                    description: "OnBoot: a worker changes when it boots from its Secret again. InPlace: kubelets restart with new files, and in another\nversion where `kubelet.source` is set, for which each worker needs an agent. Reprovision: Seedbed drains and releases\nworkers that run an older version or machine config, to be reimaged. The last two only for listed pools. Default\nOnBoot."
                     enum:
                     - OnBoot
                     - InPlace
@@ -920,7 +920,7 @@ spec:
                           maxLength: 40
                           type: string
                         version:
-                          description: Release of the agent.
+                          description: Version of the agent.
                           maxLength: 64
                           type: string
                       required:
@@ -1084,7 +1084,7 @@ spec:
                     description: The pending changes. Absent while every worker is up to date.
                     properties:
                       class:
-                        description: "Highest impact on a worker: Kubelet, AllPods if the kubelet gets another minor release, for which the worker is\ndrained, or Machine if it is reimaged. Absent: not known yet."
+                        description: "Highest impact on a worker: Kubelet, AllPods if the kubelet gets another minor version, for which the worker is\ndrained, or Machine if it is reimaged. Absent: not known yet."
                         enum:
                         - Kubelet
                         - StaticPods
