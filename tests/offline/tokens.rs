@@ -28,7 +28,7 @@ pub fn tokens(source: &str) -> Vec<Token> {
                     rest.find('\n').unwrap_or(rest.len()),
                 )
             }
-            '"' => text(rest, 0),
+            '"' => text(rest, None),
             '\'' => quoted(rest),
             '(' | '[' | '{' => {
                 open.push((character, Vec::new()));
@@ -49,12 +49,12 @@ pub fn tokens(source: &str) -> Vec<Token> {
     open.remove(0).1
 }
 
-/// Reads a string that ends with a quote and this number of `#`.
-fn text(rest: &str, hashes: usize) -> (Option<Token>, usize) {
-    let end = format!("\"{}", "#".repeat(hashes));
+/// Reads a string. A raw one has a number of `#` after its last quote, and no escapes.
+fn text(rest: &str, hashes: Option<usize>) -> (Option<Token>, usize) {
+    let end = format!("\"{}", "#".repeat(hashes.unwrap_or(0)));
     let mut at = 1;
     loop {
-        if hashes == 0 && rest[at..].starts_with('\\') {
+        if hashes.is_none() && rest[at..].starts_with('\\') {
             at += 1 + rest[at + 1..].chars().next().map_or(0, char::len_utf8);
         } else if rest[at..].starts_with(&end) {
             return (Some(Token::Text(rest[1..at].to_owned())), at + end.len());
@@ -89,7 +89,7 @@ fn word(rest: &str) -> (Option<Token>, usize) {
     let hashes = after.len() - after.trim_start_matches('#').len();
     if matches!(word, "r" | "b" | "br" | "c") && after[hashes..].starts_with('"') {
         let raw = word.contains('r');
-        let (token, length) = text(&after[hashes..], if raw { hashes } else { 0 });
+        let (token, length) = text(&after[hashes..], raw.then_some(hashes));
         return (token, word.len() + hashes + length);
     }
     (Some(Token::Word(word.to_owned())), word.len())
@@ -114,4 +114,5 @@ fn source_is_read_as_the_compiler_does() {
     let texts = list.iter().filter(|token| matches!(token, Token::Text(_)));
     let texts: Vec<&Token> = texts.collect();
     assert_eq!(texts, [&text("x\"y"), &text("\\\"z"), &text("w")]);
+    assert_eq!(tokens(r#"r"\""#), [text("\\")]);
 }
