@@ -358,6 +358,16 @@ where
     *object.status_mut() = None;
     let known = serde_json::to_value(object.spec()).unwrap_or_default();
     let unknown = unknown_fields("spec", &document["spec"], &known);
+    if let Some(list) = unknown.iter().find(|field| field.is_list) {
+        return Err(ManifestError::Type {
+            kind: text(document, "/kind"),
+            name: text(document, "/metadata/name"),
+            fault: format!(
+                "{}: is a list, but it has fields; write them by name",
+                list.path
+            ),
+        });
+    }
     // A field of the spec that lacks its indentation.
     let beside = document
         .as_object()

@@ -44,6 +44,8 @@ mod renew;
 mod report;
 mod reset;
 mod restore;
+#[doc(hidden)]
+pub mod schema;
 mod seed;
 pub mod status;
 mod up;

@@ -9,6 +9,7 @@ use kube::{Resource, ResourceExt};
 use serde::Serialize;
 
 use super::manifest::{Manifest, title};
+use super::schema;
 use crate::crd;
 use crate::domain::{
     ControlPlane, Etcd, EtcdCluster, EtcdCredentials, Keyspace, Machine, NodePool, Problem,
@@ -101,7 +102,7 @@ fn noted<T, K: Resource<DynamicType = ()> + HasSpec<Spec: Serialize>>(
     resolved: Result<T, Vec<Problem>>,
 ) -> Option<T> {
     let (resolved, problems) = match resolved {
-        Ok(resolved) => (Some(resolved), beyond_limits(object)),
+        Ok(resolved) => (Some(resolved), against_schema(object)),
         Err(problems) => (None, problems),
     };
     if !problems.is_empty() {
@@ -111,12 +112,12 @@ fn noted<T, K: Resource<DynamicType = ()> + HasSpec<Spec: Serialize>>(
 }
 
 /// What only the API server would refuse. `resolve` leaves that to it, and has better words for most other mistakes.
-pub(super) fn beyond_limits<K>(object: &K) -> Vec<Problem>
+pub(super) fn against_schema<K>(object: &K) -> Vec<Problem>
 where
     K: Resource<DynamicType = ()> + HasSpec<Spec: Serialize>,
 {
     let spec = serde_json::to_value(object.spec()).unwrap_or_default();
-    let found = crd::beyond_limits(&K::kind(&()), &spec).into_iter();
+    let found = schema::violations(&K::kind(&()), &spec).into_iter();
     found
         .map(|(path, message)| invalid(&path, message))
         .collect()

@@ -19,7 +19,7 @@ use super::name::{explain_missing_name, object_name};
 use super::{by_hand, cluster_api, equivalents, host_files, repeated};
 use crate::bounds::Bound;
 use crate::cli::input;
-use crate::cli::objects::beyond_limits;
+use crate::cli::objects::against_schema;
 use crate::cli::warnings::{NO_ENDPOINT, is_template, templates};
 use crate::crd::{
     Certificates, ControlPlane, ControlPlaneSpec, CoreDns, Endpoint, EtcdSource, ExternalEtcd,
@@ -74,7 +74,7 @@ pub fn translate(input: &[u8], name: Option<&str>) -> Result<Translation, Import
     let resolved = resolve(&control_plane, &Inputs::default());
     let mut problems = resolved
         .err()
-        .unwrap_or_else(|| beyond_limits(&control_plane));
+        .unwrap_or_else(|| against_schema(&control_plane));
     // Only now, because `resolve` leaves some checks of patched containers to the renderer.
     equivalents::startup_probes(&mut control_plane.spec, &documents, &mut notes);
     explain_missing_name(&control_plane, &mut problems);

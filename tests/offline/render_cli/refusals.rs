@@ -118,7 +118,7 @@ fn mistakes_are_named_with_their_field() {
             "ha.yaml",
             "endpoint:\n    host: api.prod.example.net\n    port: 6443",
             "endpoint: [api.prod.example.net, 6443]",
-            "unknown field spec.endpoint",
+            "spec.endpoint: is a list, but it has fields",
         ),
         (
             "ha.yaml",
@@ -227,6 +227,23 @@ fn what_exceeds_a_limit_of_the_crd_is_refused() {
     let error = refusal(|text| text.replacen("spec:", &config, 1));
     let wanted = "spec.machineConfig.preCommands: has 65 entries, and the API takes at most 64";
     assert!(error.contains(wanted), "{error}");
+}
+
+#[test]
+fn what_breaks_a_rule_of_the_crd_is_refused() {
+    for (field, wanted) in [
+        (
+            "addons: [{name: my cni, content: a}]",
+            r#"spec.addons[0].name: is "my cni"; name must be a label value"#,
+        ),
+        (
+            "addons: [{name: cni}]",
+            "spec.addons[0]: content or contentFrom must be given",
+        ),
+    ] {
+        let error = refusal(|text| text.replacen("spec:", &format!("spec:\n  {field}"), 1));
+        assert!(error.contains(wanted), "{error}");
+    }
 }
 
 #[test]

@@ -10,7 +10,8 @@ use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, stream};
 use kube::Client;
 use kube::api::PostParams;
-use seedbed::crd::{all_crds, beyond_limits};
+use seedbed::cli::schema::violations;
+use seedbed::crd::all_crds;
 use serde_json::{Map, Value, json};
 
 /// Text that fits no format.
@@ -229,6 +230,8 @@ pub async fn are_refused(client: &Client) -> Result<()> {
         for example in examples::of(kind) {
             let accepted = create(client, kind, &example).await?;
             ensure!(accepted, "the API server refuses an example: {example}");
+            let found = violations(kind, &example["spec"]);
+            ensure!(found.is_empty(), "only offline commands refuse {found:?}");
         }
     }
     let answers = stream::iter(all()).map(move |bad| async move {
@@ -242,13 +245,12 @@ pub async fn are_refused(client: &Client) -> Result<()> {
         let (bad, accepted) = answer?;
         count += 1;
         fields.insert((bad.kind, bad.field.clone()));
-        // Offline commands apply the sizes of the schemas. They evaluate no CEL rule about characters, and read `[]` as `{}`.
-        let is_about_size = bad.value != json!([]) && !bad.value.to_string().contains('☃');
+        // Offline commands have no API server.
         let is_unseen = || {
-            beyond_limits(bad.kind, &bad.object["spec"]).is_empty()
-                && verdict::problems(bad.kind, &bad.object).is_empty()
+            verdict::problems(bad.kind, &bad.object).is_empty()
+                && violations(bad.kind, &bad.object["spec"]).is_empty()
         };
-        if !accepted && is_about_size && is_unseen() {
+        if !accepted && is_unseen() {
             let value: String = bad.value.to_string().chars().take(80).collect();
             taken.push(format!(
                 "{} {}: {value}\n    only the API server refuses it",

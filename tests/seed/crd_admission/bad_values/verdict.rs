@@ -1,9 +1,10 @@
 //! What Seedbed reports about an object that the API server accepts.
 
 use seedbed::crd::{ControlPlane, EtcdCluster, NodePool};
-use seedbed::domain::Problem;
+use seedbed::domain::{Problem, unknown_fields};
 use seedbed::resolve::fields::ReferencedData;
 use seedbed::resolve::{control_plane, etcd_cluster, node_pool};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -40,13 +41,19 @@ pub fn is_published_whole(object: &Value) -> bool {
     render::render(&object).is_ok_and(|machines| machines.len() == 3)
 }
 
-fn of<T: DeserializeOwned>(
+fn of<T: DeserializeOwned + Serialize>(
     object: &Value,
     check: impl Fn(T) -> Result<(), Vec<String>>,
 ) -> Vec<String> {
-    match serde_json::from_value(object.clone()) {
-        Ok(object) => check(object).err().unwrap_or_default(),
-        Err(error) => vec![format!("unreadable: {error}")],
+    let read: T = match serde_json::from_value(object.clone()) {
+        Ok(read) => read,
+        Err(error) => return vec![format!("unreadable: {error}")],
+    };
+    // serde takes a list for a struct. Commands find that in this way when they read a manifest.
+    let unknown = unknown_fields("", object, &json!(read));
+    match unknown.iter().find(|field| field.is_list) {
+        Some(list) => vec![format!("unreadable: {} is a list", list.path)],
+        None => check(read).err().unwrap_or_default(),
     }
 }
 
