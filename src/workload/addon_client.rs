@@ -3,11 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures::FutureExt;
+use futures::future::{BoxFuture, Shared, ready};
 use kube::api::{DynamicObject, Patch, PatchParams};
-use kube::core::{ApiResource, GroupVersionKind};
+use kube::core::{ApiResource, GroupVersionKind, Request};
 use kube::discovery::{Scope, pinned_kind};
 use kube::{Api, Client};
 use seedbed_core::workload::addon::AddonObject;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::client::CALL_DEADLINE;
 use crate::bounds::Bound;
@@ -15,8 +18,11 @@ use crate::crd::AddonPolicy;
 use crate::domain::untrusted;
 use crate::kube_ext::call::{CallError, send, within};
 
-/// An API server needs seconds to check the schema of a large CRD.
-const WRITE_DEADLINE: Duration = Duration::from_secs(10);
+/// A large CRD or a webhook can take long. An API server itself gives up on a write after 34 seconds.
+const WRITE_DEADLINE: Duration = Duration::from_secs(40);
+
+/// A write that goes on while anybody holds it, whether they wait for it or not. An error is a message for people.
+pub type AddonWrite = Shared<BoxFuture<'static, Result<(), String>>>;
 
 /// Applies objects, and remembers what the cluster has said about their kinds.
 pub struct AddonClient {
@@ -34,16 +40,17 @@ impl AddonClient {
         }
     }
 
-    /// Applies an object on the server's side. If it `is_secret`, an error does not quote the API server, which quotes values.
+    /// Begins to apply an object on the server's side. If it `is_secret`, an error does not quote the API server, which quotes
+    /// values.
     ///
     /// # Errors
     /// A message for people.
-    pub async fn apply(
+    pub async fn begin(
         &mut self,
         object: &AddonObject,
         policy: AddonPolicy,
         is_secret: bool,
-    ) -> Result<(), String> {
+    ) -> Result<AddonWrite, String> {
         let (resource, scope) = self.kind(object).await?;
         let (client, mut value) = (self.client.clone(), object.value.clone());
         let api: Api<DynamicObject> = match scope {
@@ -58,20 +65,25 @@ impl AddonClient {
                 Api::all_with(client, &resource)
             }
         };
-        let told = |error| told(&error, is_secret || object.kind == "Secret");
+        let is_secret = is_secret || object.kind == "Secret";
+        let told = move |error| told(&error, is_secret);
         if policy == AddonPolicy::Once {
             let found = within(CALL_DEADLINE, api.get_metadata_opt(&object.name)).await;
             if found.map_err(told)?.is_some() {
-                return Ok(());
+                return Ok(ready(Ok(())).boxed().shared());
             }
         }
-        let (params, patch) = (
-            PatchParams::apply(self.field_manager).force(),
-            Patch::Apply(value),
-        );
+        let params = PatchParams::apply(self.field_manager).force();
         // A whole CRD in the answer could exceed what the client reads.
-        let applied = send(&api, |to| to.patch_metadata(&object.name, &params, &patch));
-        within(WRITE_DEADLINE, applied).await.map_err(told)
+        let request = Request::new(api.resource_url()).patch_metadata(
+            &object.name,
+            &params,
+            &Patch::Apply(value),
+        );
+        let write = async move { within(WRITE_DEADLINE, send(&api, |_| request)).await };
+        let task = AbortOnDropHandle::new(tokio::spawn(write));
+        let ended = async move { task.await.map_err(|error| error.to_string())?.map_err(told) };
+        Ok(ended.boxed().shared())
     }
 
     async fn kind(&mut self, object: &AddonObject) -> Result<(ApiResource, Scope), String> {

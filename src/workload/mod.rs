@@ -36,7 +36,7 @@ mod tokens;
 mod upload_certs;
 mod writes;
 
-pub(crate) use addon_client::AddonClient;
+pub(crate) use addon_client::{AddonClient, AddonWrite};
 pub(crate) use apply::would_write;
 pub use apply::{Applied, ApplyProblem, apply, refused_workload};
 pub use client::{

@@ -171,8 +171,9 @@ impl<'a> Cluster<'a> {
         let all = async |client| {
             let mut client = AddonClient::new(client, field_manager);
             while let Some(object) = left.last() {
-                let applied = client.apply(object, AddonPolicy::OnChange, false).await;
-                applied.map_err(|why| Wait::InVain(format!("{object}: {why}")))?;
+                let refused = |why| Wait::InVain(format!("{object}: {why}"));
+                let write = client.begin(object, AddonPolicy::OnChange, false).await;
+                write.map_err(refused)?.await.map_err(refused)?;
                 left.pop();
             }
             Ok(())

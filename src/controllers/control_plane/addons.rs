@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use seedbed_core::workload::addon::{self, AddonObject};
 use tokio::time::timeout;
 use zeroize::Zeroizing;
@@ -91,6 +92,13 @@ async fn apply_one(
             ..AddonAttempt::default()
         };
     }
+    let late = match &attempt.unfinished {
+        Some((index, write)) => match write.clone().now_or_never() {
+            Some(outcome) => Some((*index, outcome)),
+            None => return Ok(()),
+        },
+        None => None,
+    };
     if clock.monotonic() < attempt.not_before {
         return Ok(());
     }
@@ -105,7 +113,16 @@ async fn apply_one(
         if attempt.applied.contains(&index) {
             continue;
         }
-        match client.apply(object, policy, is_secret).await {
+        let outcome = match &late {
+            Some((of, outcome)) if *of == index => outcome.clone(),
+            _ => match client.begin(object, policy, is_secret).await {
+                // Kept, because an API server drops a write when its client leaves: a slow one would never end.
+                Ok(write) => attempt.unfinished.insert((index, write)).1.clone().await,
+                Err(why) => Err(why),
+            },
+        };
+        attempt.unfinished = None;
+        match outcome {
             Ok(()) => {
                 attempt.applied.insert(index);
                 (attempt.failures, attempt.not_before) = (0, Duration::ZERO);

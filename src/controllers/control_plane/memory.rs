@@ -19,7 +19,7 @@ use crate::controllers::unchanged::Unchanged;
 use crate::crd::{Arg, PublishedVersions};
 use crate::domain::{HostPort, KubeVersion, NodeName};
 use crate::pki::KeyPair;
-use crate::workload::Resume;
+use crate::workload::{AddonWrite, Resume};
 
 #[derive(Default)]
 pub struct Memory {
@@ -55,6 +55,8 @@ pub struct AddonAttempt {
     pub hash: String,
     /// Indices of the objects that are applied.
     pub applied: BTreeSet<usize>,
+    /// The write for which a reconcile could not wait, with the index of its object.
+    pub unfinished: Option<(usize, AddonWrite)>,
     pub failures: u32,
     /// On the monotonic clock.
     pub not_before: Duration,

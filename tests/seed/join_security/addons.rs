@@ -1,13 +1,17 @@
 //! Addons on a real API server: applied in order, once for each content, and named if they are bad.
 
+use std::net::TcpListener;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use k8s_openapi::api::admissionregistration::v1::MutatingWebhookConfiguration;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
-use kube::api::{DeleteParams, Patch, PatchParams};
+use kube::Api;
+use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
 use seedbed::crd::{AddonStatus, ControlPlane};
 use serde_json::{Value, json};
 use testbed::wait::until;
+use tokio::time::timeout;
 
 use super::cluster::{CLUSTER, Cluster, run};
 
@@ -150,6 +154,45 @@ fn addons_are_applied_when_they_change_and_a_bad_one_holds_no_other() {
         set_addons(cluster, json!([plugin_addon])).await?;
         ensure!(rows(cluster, "AsDesired").await?.len() == 1);
         api.get("once").await?;
+
+        let _webhook = slow_down_writes(cluster).await?;
+        let slow =
+            json!({"name": "slow", "content": config_map("plugin", "slow", "one").to_string()});
+        set_addons(cluster, json!([slow])).await?;
+        rows(cluster, "AsDesired").await?;
+        api.get("slow").await?;
         Ok(())
     });
+}
+
+/// Makes each write of the ConfigMap `slow` take longer than a reconcile spends on addons, with webhooks that never answer.
+async fn slow_down_writes(cluster: &Cluster<'_>) -> Result<TcpListener> {
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let url = format!("https://{}", listener.local_addr()?);
+    let webhooks = ["a", "b"].map(|name| {
+        json!({
+            "name": format!("{name}.example.net"), "clientConfig": {"url": url},
+            "admissionReviewVersions": ["v1"], "sideEffects": "None", "failurePolicy": "Ignore", "timeoutSeconds": 7,
+            "rules": [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE", "UPDATE"], "resources": ["configmaps"]}],
+            "matchConditions": [{"name": "slow", "expression": "object.metadata.name == 'slow'"}],
+        })
+    });
+    let object = json!({"metadata": {"name": "slow"}, "webhooks": webhooks});
+    let api = Api::<MutatingWebhookConfiguration>::all(cluster.space.client.clone());
+    api.create(&PostParams::default(), &serde_json::from_value(object)?)
+        .await?;
+
+    let api = cluster.api::<ConfigMap>("plugin");
+    let probe = serde_json::from_value(config_map("plugin", "slow", ""))?;
+    let dry = PostParams {
+        dry_run: true,
+        ..PostParams::default()
+    };
+    until("the webhooks to be called", async || {
+        let answer = timeout(Duration::from_secs(2), api.create(&dry, &probe)).await;
+        ensure!(answer.is_err(), "a write has ended at once");
+        Ok(())
+    })
+    .await?;
+    Ok(listener)
 }
