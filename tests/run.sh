@@ -64,9 +64,9 @@ check() { # name, command...
     fi
 }
 
-# Runs a function in the background, with the lowest priority. This script kills it when it exits.
-aside() { # name, function
-    local begin="echo 19 >/proc/self/autogroup || renice -n 19 -p \$\$"
+# Runs a function in the background, by default with the lowest priority. This script kills it when it exits.
+aside() { # name, function, [niceness]
+    local begin="echo ${3:-19} >/proc/self/autogroup || renice -n ${3:-19} -p \$\$"
     # Linux divides CPU time among sessions, and niceness only counts within one. So this is a session of its own.
     : >"$logs/$1.log"
     setsid bash -euo pipefail -c "$(declare -p cache logs programs); $(declare -f "$2"); $begin; $2" \
@@ -121,8 +121,12 @@ lints() {
 }
 
 deny() {
-    local version=0.20.2
+    local version=0.19.0
     local root=$cache/tools/cargo-deny-$version
+    if ! [ -x "$root/bin/cargo-deny" ] && command -v micromamba >/dev/null; then
+        micromamba create --quiet --yes --no-deps --override-channels --channel=conda-forge --prefix "$root" \
+            "cargo-deny=$version" || echo "cargo-deny cannot be downloaded from conda-forge"
+    fi
     if ! [ -x "$root/bin/cargo-deny" ]; then
         echo "building cargo-deny $version (only the first time, takes some minutes) ..."
         # It runs for seconds, and its own release profile takes more than twice as long to build.
@@ -233,7 +237,8 @@ if [ $# = 0 ]; then
     check prerequisites tests/testbed/prerequisites.sh cloud-init openssl lua5.1 shellcheck
     check format cargo fmt --all --check
     check "shell scripts" shell_scripts
-    aside go compile_go
+    # Tests wait for these programs, so they go before the other background jobs.
+    aside go compile_go 5
     aside dependencies deny
 fi
 if [ ${#targets[@]} != 0 ]; then
