@@ -80,14 +80,19 @@ fn a_control_plane_that_is_restored_into_another_seed_keeps_its_cluster() {
 fn what_an_orphaning_deletion_leaves_waits_for_its_next_owner() {
     SeedStage::run("operator", async |stage| {
         let space = Space::new(stage, "orphaned").await?;
-        let operator = Operator::start(&space, "one", &[]).await?;
-        publish(&space, &["prod".to_owned()]).await?;
-        let (before, founding) = (space.secret_data().await?, space.founding("prod").await?);
         let orphan = DeleteParams {
             propagation_policy: Some(PropagationPolicy::Orphan),
             ..DeleteParams::default()
         };
         let control_planes = space.api::<ControlPlane>();
+        // The garbage collector finds new kinds up to 30 seconds late, and orphans only the dependents that it has seen by then.
+        space.control_plane(control_plane("probe")).await?;
+        control_planes.delete("probe", &orphan).await?;
+        gone(&control_planes, "probe").await?;
+
+        let operator = Operator::start(&space, "one", &[]).await?;
+        publish(&space, &["prod".to_owned()]).await?;
+        let (before, founding) = (space.secret_data().await?, space.founding("prod").await?);
         control_planes.delete("prod", &orphan).await?;
         gone(&control_planes, "prod").await?;
         let said = space
