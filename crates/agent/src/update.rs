@@ -51,7 +51,7 @@ const TIDY_PERIOD: Duration = Duration::from_secs(60);
 /// Why an agent does not take a `manifest` whose trial pod has not run. The image is last: long messages are truncated.
 pub fn untried(manifest: &[u8]) -> String {
     let image = main_image(manifest).unwrap_or_default();
-    format!("if this lasts, correct agent.image: a trial pod has yet to run {image}")
+    format!("no trial pod has run yet (if that lasts, correct agent.image): {image}")
 }
 
 /// Why an agent does not take a `manifest` again after its own came back.
