@@ -97,7 +97,8 @@ fn additions(facts: &Facts, proposals: &mut Vec<Proposal>) {
     let leaving = facts.voters().find(|member| member.leaving.is_some());
     let target = facts.goal.size + usize::from(leaving.is_some());
     let coming = facts.voter_count() + facts.learners().filter(|l| l.stays()).count();
-    if coming >= target {
+    // Without a list, every member would seem to be missing.
+    if coming >= target || facts.members.is_none() {
         return;
     }
     let Some(machine) = best_machine(facts) else {
