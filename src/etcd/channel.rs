@@ -2,37 +2,45 @@
 //! members, each of which takes a hundred times as much memory.
 
 use std::task::{Context, Poll};
+use std::time::Duration;
 
-use etcd_client::{BalancedChannelBuilder, Channel};
+use etcd_client::{Certificate, Channel, Identity, TlsOptions};
 use futures::future::BoxFuture;
-use http::{Request, Response, Uri};
+use http::{Request, Response};
 use http_body_util::Limited;
-use tokio::sync::mpsc::Sender;
 use tonic::body::Body;
-use tonic::transport::channel::Change;
 use tonic::transport::{self, Endpoint};
 use tower::util::BoxCloneSyncService;
 use tower::{BoxError, Service};
 
+use super::credentials::{CONNECT_TIMEOUT, EtcdCredentials};
 use crate::bounds::Bound;
 
 /// Has no size limit: a snapshot is as large as the database, and is read in parts.
 const SNAPSHOT: &str = "/etcdserverpb.Maintenance/Snapshot";
 
-/// Builds tonic's own channel, and limits each answer to [`Bound::MemberAnswerBytes`].
-pub(super) struct BoundedChannel;
-
-impl BalancedChannelBuilder for BoundedChannel {
-    type Error = transport::Error;
-
-    fn balanced_channel(
-        self,
-        buffer_size: usize,
-    ) -> Result<(Channel, Sender<Change<Uri, Endpoint>>), Self::Error> {
-        let (channel, endpoints) = transport::Channel::balance_channel(buffer_size);
-        let bounded = BoxCloneSyncService::new(BoundedAnswers(channel));
-        Ok((Channel::Custom(bounded), endpoints))
-    }
+/// A channel that connects with its first call, and limits each answer to [`Bound::MemberAnswerBytes`]. The answer has to begin
+/// within `deadline`.
+///
+/// etcd-client's own channel balances even a single endpoint, with queues that take more memory than the connection.
+pub(super) fn open(
+    url: &str,
+    credentials: &EtcdCredentials,
+    deadline: Duration,
+) -> Result<Channel, transport::Error> {
+    let tls = TlsOptions::new()
+        .ca_certificate(Certificate::from_pem(&credentials.ca_pem))
+        .identity(Identity::from_pem(
+            &credentials.certificate_pem,
+            credentials.key_pem.as_str(),
+        ));
+    let channel = Endpoint::from_shared(url.to_owned())?
+        .tls_config(tls)?
+        .connect_timeout(CONNECT_TIMEOUT)
+        .timeout(deadline)
+        .connect_lazy();
+    let bounded = BoxCloneSyncService::new(BoundedAnswers(channel));
+    Ok(Channel::Custom(bounded))
 }
 
 #[derive(Clone)]

@@ -9,19 +9,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_client::{
-    AlarmType, Certificate, Client, ConnectOptions, DeleteOptions, GetOptions, Identity,
-    MemberAddOptions, ResponseHeader, TlsOptions,
+    AlarmType, Channel, Client, DeleteOptions, GetOptions, MemberAddOptions, ResponseHeader,
 };
 use futures::stream::BoxStream;
 use tokio::net::TcpStream;
 
 use super::alarm;
 use super::api::{Asked, EtcdApi, MemberEndpoint, Space};
-use super::channel::BoundedChannel;
 use super::credentials::{CONNECT_TIMEOUT, EtcdCredentials};
 use super::error::EtcdError;
 use super::snapshot::{Verified, Verifier};
-use super::{access, metrics};
+use super::{access, channel, metrics};
 use crate::bounds::Bound;
 use crate::domain::{Access, AccessCall, AccessQuestion, ClusterId, MemberId, untrusted};
 use crate::membership::{Answer, ListedMember};
@@ -47,7 +45,8 @@ const SNAPSHOT_TIMEOUT: Duration = Bound::SnapshotMilliseconds.time();
 pub struct EtcdClients {
     credentials: EtcdCredentials,
     may_change: Fence,
-    clients: Mutex<HashMap<MemberEndpoint, Client>>,
+    /// Not their clients, which take kilobytes each and are as cheap to make as to clone.
+    channels: Mutex<HashMap<MemberEndpoint, Channel>>,
     /// Members that did not respond to the last connection attempt.
     silent: Mutex<HashSet<MemberEndpoint>>,
     /// What probes have found, in bytes.
@@ -60,7 +59,7 @@ impl EtcdClients {
         Self {
             credentials,
             may_change,
-            clients: Mutex::default(),
+            channels: Mutex::default(),
             silent: Mutex::default(),
             quotas: Mutex::default(),
         }
@@ -73,12 +72,12 @@ impl EtcdClients {
 
     async fn client(&self, member: &MemberEndpoint) -> Result<Client, EtcdError> {
         let existing = self.lock().get(member).cloned();
-        if let Some(client) = existing {
-            return Ok(client);
+        if let Some(channel) = existing {
+            return client_on(channel, member).await;
         }
-        let client = self.connect(member, CALL_TIMEOUT).await?;
-        self.lock().insert(member.clone(), client.clone());
-        Ok(client)
+        let channel = self.connect(member, CALL_TIMEOUT).await?;
+        self.lock().insert(member.clone(), channel.clone());
+        client_on(channel, member).await
     }
 
     /// A new connection, on which the answer to each call has to begin within `deadline`.
@@ -86,21 +85,10 @@ impl EtcdClients {
         &self,
         member: &MemberEndpoint,
         deadline: Duration,
-    ) -> Result<Client, EtcdError> {
+    ) -> Result<Channel, EtcdError> {
         self.check_reachable(member).await?;
-        let tls = TlsOptions::new()
-            .ca_certificate(Certificate::from_pem(&self.credentials.ca_pem))
-            .identity(Identity::from_pem(
-                &self.credentials.certificate_pem,
-                self.credentials.key_pem.as_str(),
-            ));
-        let options = ConnectOptions::new()
-            .with_tls(tls)
-            .with_connect_timeout(CONNECT_TIMEOUT)
-            .with_timeout(deadline);
-        Client::connect_with_balanced_channel([&member.client_url], Some(options), BoundedChannel)
-            .await
-            .map_err(|error| EtcdError::call(&member.client_url, &error))
+        channel::open(&member.client_url, &self.credentials, deadline)
+            .map_err(|error| EtcdError::call(&member.client_url, &error.into()))
     }
 
     /// Checks that something listens there. A member that was silent last time gets less time to respond.
@@ -120,8 +108,8 @@ impl EtcdClients {
         answer
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, HashMap<MemberEndpoint, Client>> {
-        self.clients.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> std::sync::MutexGuard<'_, HashMap<MemberEndpoint, Channel>> {
+        self.channels.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     async fn ask(&self, member: &MemberEndpoint) -> Result<Answer, EtcdError> {
@@ -167,6 +155,11 @@ impl EtcdClients {
             revision,
         })
     }
+}
+
+async fn client_on(channel: Channel, member: &MemberEndpoint) -> Result<Client, EtcdError> {
+    let client = Client::from_channel(channel, None).await;
+    client.map_err(|error| EtcdError::call(&member.client_url, &error))
 }
 
 /// The only read that a learner serves. It has no deadline of its own, only the one of the whole probe.
@@ -286,7 +279,7 @@ fn timeout(member: &MemberEndpoint, after: Duration) -> EtcdError {
 }
 
 impl EtcdClients {
-    /// Makes one call under its deadline. If it fails, drops the client, so that the next call connects again.
+    /// Makes one call under its deadline. If it fails, drops the connection, so that the next call connects again.
     async fn within<T>(
         &self,
         member: &MemberEndpoint,

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client, CompactionOptions};
 use futures::stream::{self, Stream, TryStreamExt};
 
-use super::{EtcdClients, SNAPSHOT_IDLE, timeout};
+use super::{EtcdClients, SNAPSHOT_IDLE, client_on, timeout};
 use crate::etcd::api::{MemberEndpoint, Space};
 use crate::etcd::error::EtcdError;
 
@@ -41,7 +41,8 @@ impl EtcdClients {
     ) -> impl Stream<Item = Result<Bytes, EtcdError>> + 'a {
         let failed = |error: etcd_client::Error| EtcdError::call(&member.client_url, &error);
         let begun = async move {
-            let mut client = self.connect(member, SNAPSHOT_IDLE).await?;
+            let channel = self.connect(member, SNAPSHOT_IDLE).await?;
+            let mut client = client_on(channel, member).await?;
             let blobs = client.snapshot().await.map_err(failed)?;
             Ok(stream::try_unfold(
                 (client, blobs),
@@ -67,7 +68,8 @@ impl EtcdClients {
         member: &MemberEndpoint,
         call: impl AsyncFnOnce(&mut Client) -> Result<(), etcd_client::Error>,
     ) -> Result<(), EtcdError> {
-        let mut client = self.connect(member, REWRITE_TIMEOUT).await?;
+        let channel = self.connect(member, REWRITE_TIMEOUT).await?;
+        let mut client = client_on(channel, member).await?;
         if !(self.may_change)() {
             return Err(EtcdError::NotLeading);
         }

@@ -43,11 +43,10 @@ pub async fn of_a_silent_member(has_snapshot: bool) {
     let member = MemberEndpoint {
         client_url: format!("http://{}", listener.local_addr().unwrap()),
     };
-    let url = [&member.client_url];
-    let client = Client::connect_with_balanced_channel(url, None, BoundedChannel);
-    let client = client.await.unwrap();
+    let endpoint = tonic::transport::Endpoint::from_shared(member.client_url.clone());
+    let channel = Channel::Tonic(endpoint.unwrap().connect_lazy());
     let clients = EtcdClients::new(no_credentials(), Arc::new(|| true));
-    clients.lock().insert(member.clone(), client);
+    clients.lock().insert(member.clone(), channel);
     let asked = match has_snapshot {
         true => clients.verified_snapshot(&member).await.map(drop),
         false => clients.promote(&member, MemberId(1)).await,
@@ -127,14 +126,15 @@ fn endless_keys(deletions: &Arc<AtomicUsize>) -> Channel {
 #[tokio::test]
 async fn keys_are_deleted_for_as_long_as_the_lease_is_held() {
     let deletions = Arc::new(AtomicUsize::new(0));
-    let client = Client::from_channel(endless_keys(&deletions), None).await;
     let counted = Arc::clone(&deletions);
     let is_held = move || counted.load(Ordering::SeqCst) < 3;
     let clients = EtcdClients::new(no_credentials(), Arc::new(is_held));
     let member = MemberEndpoint {
         client_url: "https://198.18.0.1:2379".to_owned(),
     };
-    clients.lock().insert(member.clone(), client.unwrap());
+    clients
+        .lock()
+        .insert(member.clone(), endless_keys(&deletions));
     let call = AccessCall::DeleteKeys(Keyspace::without_prefix());
     clients.change_access(&member, &call).await.unwrap();
     assert_eq!(deletions.load(Ordering::SeqCst), 3);
