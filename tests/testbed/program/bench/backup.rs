@@ -1,12 +1,13 @@
 //! Backups of a real etcd into a real S3 server, compared with stock tools: time, memory, and the latency of a client meanwhile.
 
 use std::net::Ipv4Addr;
+use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
 use etcd_client::{Certificate, Client, ConnectOptions, Identity, TlsOptions};
-use serde_json::json;
+use serde_json::{Value, json};
 use testbed::machine::Machine;
 use testbed::s3::{BUCKET, S3};
 use testbed::stage::{NAMESPACE, Stage, condition_of};
@@ -33,8 +34,64 @@ rm plain.db sealed"#;
 struct Cluster<'a> {
     stage: &'a Stage,
     machine: Machine,
+    store: Store,
+}
+
+/// An S3 server whose credentials are in the seed, and a key of age.
+pub struct Store {
     s3: S3,
+    /// The path of the private key.
+    pub identity: String,
     recipient: String,
+}
+
+impl Store {
+    pub fn start(stage: &Stage) -> Result<Self> {
+        packages::ensure(&packages::BACKUPS)?;
+        let s3 = S3::start(&stage.state, stage.seed.netns(), "127.0.0.1:9000".parse()?)?;
+        std::fs::write(stage.state.join("s3.crt"), &s3.ca_pem)?;
+        apply(stage, &s3.secret())?;
+        let identity = stage.state.join("identity.txt").display().to_string();
+        progress::output(Command::new("age-keygen").args(["-o", &identity]))?;
+        let recipient = progress::output(Command::new("age-keygen").args(["-y", &identity]))?;
+        Ok(Self {
+            s3,
+            identity,
+            recipient: recipient.trim().to_owned(),
+        })
+    }
+
+    /// `spec.backup`, with a schedule that stays out of the way.
+    pub fn spec(&self) -> Value {
+        json!({"schedule": "0 0 29 2 *", "s3": self.s3.spec(), "recipients": [self.recipient]})
+    }
+}
+
+fn apply(stage: &Stage, object: &Value) -> Result<()> {
+    let file = stage.state.join("backup.json");
+    std::fs::write(&file, object.to_string())?;
+    let apply = ["apply", "-n", NAMESPACE, "-f", &file.to_string_lossy()];
+    stage.kubectl(&apply).map(drop)
+}
+
+/// Runs a command that has to succeed: one that fails would look fast.
+pub fn seedbed(stage: &Stage, arguments: &[&str]) -> Result<()> {
+    let done = stage.seedbed_output(&[arguments, &["-n", NAMESPACE]].concat())?;
+    let said = String::from_utf8([done.stdout, done.stderr].concat())?;
+    ensure!(done.status.success(), "{said}");
+    Ok(())
+}
+
+/// 1 MiB of letters, which compress to about half.
+pub fn half_compressible(seed: u64) -> String {
+    let mut state = seed + 1;
+    let random = std::iter::repeat_with(|| {
+        state = state
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1);
+        char::from(b'a' + (state.to_be_bytes()[0] >> 4))
+    });
+    random.take(1 << 20).collect()
 }
 
 /// Measures at 100 MiB and at 1 GiB.
@@ -46,9 +103,9 @@ pub fn measure(stage: &Stage, report: &mut Report) -> Result<()> {
         cluster.fill(from..size)?;
         let (_, usual) = cluster.beside_a_client(|| {
             std::thread::sleep(Duration::from_secs(20));
-            Ok(String::new())
+            Ok(())
         })?;
-        let now = || stage.seedbed(&["backup", "now", "state", "--namespace", NAMESPACE]);
+        let now = || seedbed(stage, &["backup", "now", "state"]);
         let (ours, latency) = cluster.beside_a_client(now)?;
         let more = mebibytes(operator.usage()?.peak_kib.saturating_sub(idle_kib));
         let (theirs, their_latency) = cluster.beside_a_client(|| cluster.by_hand())?;
@@ -77,30 +134,16 @@ pub fn measure(stage: &Stage, report: &mut Report) -> Result<()> {
 
 impl<'a> Cluster<'a> {
     fn found(stage: &'a Stage) -> Result<Self> {
-        packages::ensure(&packages::BACKUPS)?;
-        let s3 = S3::start(&stage.state, stage.seed.netns(), "127.0.0.1:9000".parse()?)?;
-        std::fs::write(stage.state.join("s3.crt"), &s3.ca_pem)?;
-        let mut keygen = std::process::Command::new("sh");
-        let recipient =
-            progress::output(keygen.args(["-c", "age-keygen 2>/dev/null | age-keygen -y"]))?;
-        let recipient = recipient.trim().to_owned();
+        let store = Store::start(stage)?;
         let cluster = json!({
             "apiVersion": "seedbed.dev/v1alpha1", "kind": "EtcdCluster", "metadata": {"name": "state"},
             "spec": {
                 "version": "3.7.0", "size": 1, "machines": [{"name": "e-1", "address": ADDRESS}],
                 "extraArgs": [{"name": "quota-backend-bytes", "value": "4294967296"}],
-                "backup": {"schedule": "0 0 29 2 *", "s3": s3.spec(), "recipients": [recipient]},
+                "backup": store.spec(),
             },
         });
-        let file = stage.state.join("backup.json");
-        std::fs::write(&file, format!("{}\n{cluster}", s3.secret()))?;
-        stage.kubectl(&[
-            "apply",
-            "--namespace",
-            NAMESPACE,
-            "-f",
-            &file.to_string_lossy(),
-        ])?;
+        apply(stage, &cluster)?;
         let wait = |condition: &str| {
             block_until(condition, LIMIT, || {
                 let object = stage.get("etcdcluster", "state")?;
@@ -119,8 +162,7 @@ impl<'a> Cluster<'a> {
         Ok(Self {
             stage,
             machine,
-            s3,
-            recipient,
+            store,
         })
     }
 
@@ -135,18 +177,11 @@ impl<'a> Cluster<'a> {
         })
     }
 
-    /// Adds a value of 1 MiB for each number. They compress to about half.
+    /// Adds a value of 1 MiB for each number.
     fn fill(&self, numbers: std::ops::Range<u64>) -> Result<()> {
         self.with_etcd(async move |mut etcd| {
             for number in numbers {
-                let mut state = number + 1;
-                let random = std::iter::repeat_with(|| {
-                    state = state
-                        .wrapping_mul(6_364_136_223_846_793_005)
-                        .wrapping_add(1);
-                    b'a' + (state.to_be_bytes()[0] >> 4)
-                });
-                let value: Vec<u8> = random.take(1 << 20).collect();
+                let value = half_compressible(number);
                 etcd.put(format!("key-{number}"), value, None).await?;
             }
             Ok(())
@@ -154,10 +189,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// How long `work` takes, and the p99 of small writes meanwhile.
-    fn beside_a_client(
-        &self,
-        work: impl FnOnce() -> Result<String>,
-    ) -> Result<(Duration, Duration)> {
+    fn beside_a_client(&self, work: impl FnOnce() -> Result<()>) -> Result<(Duration, Duration)> {
         let is_over = AtomicBool::new(false);
         let write = async |mut etcd: Client| {
             let mut times = Vec::new();
@@ -171,24 +203,25 @@ impl<'a> Cluster<'a> {
         };
         std::thread::scope(|scope| {
             let (client, began) = (scope.spawn(|| self.with_etcd(write)), Instant::now());
-            let took = work().map(|_| began.elapsed());
+            let took = work().map(|()| began.elapsed());
             is_over.store(true, Ordering::Relaxed);
             let p99 = client.join().map_err(|_| anyhow!("the client panicked"))?;
             Ok((took?, p99?))
         })
     }
 
-    fn by_hand(&self) -> Result<String> {
+    fn by_hand(&self) -> Result<()> {
+        let Store { s3, recipient, .. } = &self.store;
         let mut shell = netns::command(self.stage.seed.netns(), "bash");
         shell
             .current_dir(self.stage.state.path())
             .env("ETCDCTL", build::program(Component::Etcd, "etcdctl")?)
             .env("MEMBER", format!("https://{ADDRESS}:2379"))
-            .env("RECIPIENT", &self.recipient)
-            .env("LOGIN", format!("{}:{}", self.s3.key_id, self.s3.key))
-            .env("OBJECT", format!("{}/{BUCKET}/by-hand", self.s3.endpoint))
+            .env("RECIPIENT", recipient)
+            .env("LOGIN", format!("{}:{}", s3.key_id, s3.key))
+            .env("OBJECT", format!("{}/{BUCKET}/by-hand", s3.endpoint))
             .args(["-euo", "pipefail", "-c", BY_HAND, "bash"])
             .arg(self.machine.file(PKI));
-        progress::output(&mut shell)
+        progress::output(&mut shell).map(drop)
     }
 }

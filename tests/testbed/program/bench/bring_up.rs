@@ -21,7 +21,7 @@ use super::trio::{BOOT_LIMIT, LIMIT, Trio};
 use super::{idle, seed};
 use crate::minimal;
 
-const GOAL: f64 = 3.0;
+const GOAL: f64 = 4.0;
 
 /// Times of one round.
 struct Round {

@@ -17,6 +17,7 @@
 //! - `planner`, `plan`: one decision about etcd's members, and one about running machines
 //! - `rollout`: a change of running machines while clients use the cluster
 //! - `backup`: a backup to S3, compared with stock tools
+//! - `restore`: from a backup, and after a lost quorum
 //! - `upgrade`: the next minor release, compared with kubeadm; a `testbed::mirror` has the kubelet
 //!
 //! `operator` and `seed` read figures, `milestones` finds out when a control plane is complete, `trio` has three machines,
@@ -43,6 +44,7 @@ mod probe;
 mod publish;
 mod render;
 mod report;
+mod restore;
 mod rollout;
 mod seed;
 mod servers;
@@ -95,6 +97,8 @@ pub enum Benchmark {
     Upgrade,
     /// A backup of 100 MiB and of 1 GiB to S3, compared with etcdctl, zstd, age and curl.
     Backup,
+    /// Restoring 100 MiB from a backup, and from the last of three machines.
+    Restore,
     /// Size of the program, and time to issue the certificates of a control plane.
     Footprint,
     /// Rendering the user data of three machines, compared with `kubeadm init --dry-run`.
@@ -196,6 +200,9 @@ fn measure(arguments: &Arguments, report: &mut Report) -> Result<()> {
     }
     if arguments.includes(Benchmark::Backup) {
         on_a_stage(|stage| backup::measure(stage, report))?;
+    }
+    if arguments.includes(Benchmark::Restore) {
+        on_a_stage(|stage| restore::measure(stage, report))?;
     }
     if arguments.includes(Benchmark::Rollout) {
         on_a_stage(|stage| rollout::measure(stage, report))?;

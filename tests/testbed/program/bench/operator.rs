@@ -115,7 +115,8 @@ pub fn cpu(pid: i32) -> Result<Duration> {
     Ok(Duration::from_secs(1) * (ticks(14)? + ticks(15)?) / TICKS)
 }
 
-fn kibibytes(status: &str, name: &str) -> Result<u64> {
+/// A figure of `/proc/PID/status`.
+pub fn kibibytes(status: &str, name: &str) -> Result<u64> {
     let line = status.lines().find_map(|line| line.strip_prefix(name));
     let value = line.and_then(|line| line.split_whitespace().next());
     Ok(value

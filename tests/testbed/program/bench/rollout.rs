@@ -11,11 +11,12 @@ use testbed::stage::Stage;
 use testbed::wait::{self, block_until};
 use testbed::{example, loadbalancer};
 
-use super::operator::Operator;
-use super::report::{Report, millis, seconds};
+use super::operator::{Operator, kibibytes};
+use super::report::{Report, mebibytes, millis, seconds};
 use super::trio::Trio;
 
-const GOAL: Duration = Duration::from_secs(300);
+const GOAL: Duration = Duration::from_secs(100);
+const AGENT_GOAL_MIB: f64 = 20.0;
 /// Longest time without a write, also while etcd's leader moves.
 const GAP_GOAL: Duration = Duration::from_millis(300);
 const LIMIT: Duration = Duration::from_secs(1200);
@@ -32,6 +33,14 @@ pub fn measure(stage: &Stage, report: &mut Report) -> Result<()> {
 
     let (took, seen) = roll_out(&trio, &mut object, "30")?;
     tell(took, &seen, report);
+    let agent = trio.machines[0].shell_output("cat /proc/$(pgrep --exact seedbed)/status")?;
+    let memory = mebibytes(kibibytes(&agent, "VmRSS:")?);
+    report.goal(
+        "resident memory of an agent afterwards",
+        format!("< {AGENT_GOAL_MIB} MiB"),
+        format!("{memory:.1} MiB"),
+        memory < AGENT_GOAL_MIB,
+    );
 
     let _load_balancer = loadbalancer::check_only_ports(&stage.state)?;
     let (took, seen) = roll_out(&trio, &mut object, "31")?;
