@@ -219,7 +219,9 @@ fn described(cluster: &str, plan: &RestorePlan) -> String {
                 "MUST BE OFF; starts the new cluster once you have installed it again"
             }
             RestoreRole::Rejoins => "stops, then joins the new cluster",
-            RestoreRole::Off => "MUST BE OFF: unreachable machines may still serve the old cluster",
+            RestoreRole::Off => {
+                "MUST BE OFF or erased: unreachable machines may still serve the old cluster"
+            }
         };
         format!("  {:width$}  {what}\n", machine.name)
     });

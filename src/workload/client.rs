@@ -208,7 +208,7 @@ pub async fn listens(server: &HostPort) -> bool {
 }
 
 /// Whether a connection failed because another CA has signed the server's certificate.
-fn is_of_another_ca(error: &(dyn Error + 'static)) -> bool {
+pub(crate) fn is_of_another_ca(error: &(dyn Error + 'static)) -> bool {
     // The CAs of all clusters are called `kubernetes`, so usually the name fits and the signature does not.
     matches!(
         certificate_error(error),

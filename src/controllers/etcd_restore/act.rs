@@ -16,6 +16,7 @@ use crate::controllers::write_status::{Fence, write_status};
 use crate::crd::{EtcdCluster, RestoreMachine, RestorePlan};
 use crate::domain::{Keyspace, peer_url};
 use crate::machine::restore::{ROUTE, RestoreOrder, RestoreTask, Staging};
+use crate::manifests::ArgOwner;
 use crate::objects::{ledger, names};
 
 type Done = Result<(), Stop<String>>;
@@ -153,7 +154,8 @@ fn prefixes(observed: &Observed<'_>) -> Vec<String> {
     let arguments = api_server
         .into_iter()
         .flat_map(|of| of.extra_args.iter().flatten());
-    let own = arguments.filter(|argument| argument.name.replace('_', "-") == "etcd-prefix");
+    let own =
+        arguments.filter(|argument| ArgOwner::ApiServer.flag_name(&argument.name) == "etcd-prefix");
     let own = own.map(|argument| format!("/{}", argument.value.trim_start_matches('/')));
     let shared = ledger::founded(Some(&observed.cluster))
         .into_iter()

@@ -27,6 +27,7 @@ use crate::objects::hold::Hold;
 use crate::objects::{ledger, names};
 use crate::pki::Ca;
 use crate::pki::state::FoundCa;
+use crate::workload::client::{CALL_DEADLINE, is_of_another_ca};
 
 /// Most restores of a namespace that are compared with this one.
 const MOST_RESTORES: usize = 1024;
@@ -186,15 +187,30 @@ impl Observed<'_> {
             .into_iter()
             .flat_map(ledger::members);
         let member = members.find(|member| member.slot.machine == name);
+        let is_reused = peers && report.is_err() && self.runs_other_etcd(&address).await;
         Seen {
             has_started: member.as_ref().is_some_and(|member| member.slot.started),
             member: member.map(|member| member.name),
-            runs_etcd: clients || peers,
-            is_on: kubelet || agent,
+            runs_etcd: (clients || peers) && !is_reused,
+            is_on: (kubelet || agent) && !is_reused,
             report: report.and_then(|text| RestoreReport::from_json(&text, &uid)),
             name,
             address,
         }
+    }
+
+    /// Whether the etcd at an address has a certificate of another CA, so that it is no old member. A lost machine may have been
+    /// reinstalled as the seed that does this restore.
+    async fn runs_other_etcd(&self, address: &str) -> bool {
+        let name = self.cluster.name_any();
+        let Ok(FoundCa::Usable(ca)) = self.context.ca(self.restore, &name, Ca::Etcd).await else {
+            return false;
+        };
+        let (host, dialer) = (address.to_owned(), self.context.dialer());
+        let at = HostPort { host, port: 2380 };
+        let handshake = dialer.certificate_expiry(&at, Some(&ca.certificate_pem));
+        let done = tokio::time::timeout(CALL_DEADLINE, handshake).await;
+        matches!(done, Ok(Err(error)) if is_of_another_ca(&*error))
     }
 
     /// Calls the agent at an address.
@@ -232,7 +248,7 @@ pub async fn check_turn(observed: &Observed<'_>) -> Result<(), Stop<String>> {
     let obstacle = if status.is_none_or(|status| status.cluster_id.is_none()) {
         "has never run; if the seed was lost, delete it and run seedbed move --from-backup"
     } else if hosts_us == Some(true) {
-        "runs this operator, which would stop with it; move it to another seed first (seedbed move)"
+        "runs this operator, which would stop with it; move it to another seed first, such as a spare server, as docs/moving.md says"
     } else {
         ""
     };

@@ -23,7 +23,7 @@ pub struct Seen {
     /// That member has started.
     pub has_started: bool,
     pub runs_etcd: bool,
-    /// Its kubelet or its agent accepts connections.
+    /// Its kubelet or its agent accepts connections. A machine that runs another cluster now counts as off.
     pub is_on: bool,
     /// The report of its agent, or why there is none.
     pub report: Result<RestoreReport, String>,
