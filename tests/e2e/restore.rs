@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, anyhow, ensure};
 use seedbed::objects::names::ANNOTATION_MEMBER;
 use serde_json::{Value, json};
+use testbed::agent::bring_image;
 use testbed::machine::Machine;
 use testbed::prometheus::Prometheus;
 use testbed::s3::S3;
@@ -159,15 +160,19 @@ fn a_backup_comes_back_on_running_machines_and_after_the_loss_of_machines_and_se
             let restoring = scope.spawn(|| restore(&cluster, &latest));
             wait_said(stage, "seedbed deliver backed-up cp-1")?;
             install(&machines[0])?;
+            // No registry has it.
+            wait_said(stage, "whether agent.image can be pulled")?;
+            bring_image(&stage.state, &machines[0])?;
             tell(
                 "backed-up",
                 &restoring.join().map_err(|_| anyhow!("it has panicked"))??,
             );
             anyhow::Ok(())
         })?;
-        machines[1..]
-            .iter()
-            .try_for_each(|machine| install(machine))?;
+        for machine in &machines[1..] {
+            install(machine)?;
+            bring_image(&stage.state, machine)?;
+        }
         all_have(&cluster, &machines, &saved)?;
         operator.process().stop()
     });

@@ -110,9 +110,7 @@ impl Facts<'_> {
         match self.own() {
             Some(report) if report.is_busy => Some(Step::Wait(format!("the agent of {name}"))),
             Some(report) => (!report.is_staged).then_some(Step::Stage),
-            None if self.seen().is_some_and(|seen| seen.is_on) => {
-                Some(Step::Wait(format!("the agent of {name}")))
-            }
+            None if let Some(seen) = self.seen().filter(|seen| seen.is_on) => Some(agent_of(seen)),
             None if self.founder.role == RestoreRole::NewFounder => Some(Step::Held(format!(
                 "{name} is to start the new cluster: boot it from Secret {cluster}-{name}, or run seedbed deliver {cluster} {name}"
             ))),
@@ -142,7 +140,7 @@ impl Facts<'_> {
             // Nobody has confirmed that it is off, and it may only be rebooting.
             let is_unconfirmed = row.role == RestoreRole::Rejoins && !self.is_recorded;
             is_unconfirmed.then(|| match seen.is_on {
-                true => Step::Wait(format!("the agent of {name}")),
+                true => agent_of(seen),
                 false => gone(name),
             })
         })
@@ -160,6 +158,17 @@ impl Facts<'_> {
             Some(format!("{}: {why}", seen.name))
         })
     }
+}
+
+/// For a machine that is on, and may only be booting.
+fn agent_of(machine: &Seen) -> Step {
+    let hint = match machine.report {
+        Ok(_) => "",
+        Err(_) => {
+            "; if that takes minutes, see in journalctl -u kubelet there whether agent.image can be pulled"
+        }
+    };
+    Step::Wait(format!("the agent of {}{hint}", machine.name))
 }
 
 fn gone(machine: &str) -> Step {
