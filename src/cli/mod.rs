@@ -265,6 +265,10 @@ fn reason(error: &kube::Error) -> String {
             let refusal = &status.message;
             format!("{refusal}; ask for a role that allows it, or choose another --namespace or --context")
         }
+        // An API server whose etcd has no quorum.
+        kube::Error::Api(status) if status.code == 504 || status.message.contains("etcdserver: request timed out") => {
+            format!("the seed does not answer in time: {}. {}", status.message, seed::RESCUE)
+        }
         kube::Error::Service(cause) if cause.is::<seed::Unreachable>() => cause.to_string(),
         // kube's message has the plugin's environment and output, and either may hold a token.
         kube::Error::Auth(AuthError::AuthExecRun { out, .. }) => format!(

@@ -19,6 +19,10 @@ use crate::kube_ext::{client, kubeconfig};
 /// A hint for people who have forgotten the namespace.
 const ELSEWHERE: &str = "give --namespace to look in another one";
 
+/// A cluster that is its own seed has no status that could say this.
+pub(super) const RESCUE: &str =
+    "If it manages itself and has lost quorum, restore it from another seed as docs/moving.md says";
+
 /// Why there is no client for the seed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ConnectError {
@@ -94,7 +98,7 @@ fn load(file: Option<&Path>, context: Option<String>) -> Result<kube::Config, St
 /// A request that got no answer. kube's errors do not say where it went, and users have two clusters.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "cannot reach the seed at {server}: {why}; check that it is up, or choose another with --context or --kubeconfig"
+    "cannot reach the seed at {server}: {why}; check that it is up, or choose another with --context or --kubeconfig. {RESCUE}"
 )]
 pub(super) struct Unreachable {
     server: String,

@@ -59,6 +59,7 @@ mod operator_killed;
 mod pods;
 mod renewal;
 mod reprovision;
+mod rescue;
 mod restore;
 mod scan;
 mod servers;

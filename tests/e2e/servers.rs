@@ -10,7 +10,6 @@ use testbed::clients::{Changes, Load, SOME};
 use testbed::machine::Machine;
 use testbed::rootfs::{self, Software};
 use testbed::servers::Servers;
-use testbed::stage::Stage;
 use testbed::wait::{Hopeless, block_until};
 use testbed::{StateDir, checkout};
 
@@ -91,49 +90,8 @@ fn a_cluster_upgrades_itself_to_the_next_minor_release() {
     });
 }
 
-#[test]
-#[ignore = "make soak runs it"]
-fn a_cluster_that_manages_itself_is_restored_from_outside_as_the_manual_says() {
-    on_servers(3, "10.0.0.10", |site| {
-        let [init, up] = commands_of_the_readme()?;
-        site.run(&format!("{init} && fit-to-testbed cluster.yaml && {up}"))?;
-        site.run("kubectl create configmap written")?;
-        let (laptop, lost) = (&site.servers.laptop, &site.servers.servers[..2]);
-        lost.iter().try_for_each(Machine::power_off)?;
-
-        let seed = Stage::beside(site.state, laptop)?;
-        let _operator = seed.operator("seedbed-0")?;
-        fs::copy(seed.access().admin_kubeconfig(), laptop.file("/root/seed"))?;
-        let outside = |line: &str| site.run(&format!("export KUBECONFIG=seed; yes prod | {line}"));
-        let manual = fs::read_to_string(checkout().join("docs/moving.md"))?;
-        let (_, section) = manual
-            .split_once("## A cluster that manages itself")
-            .context("no such section")?;
-        let commands = section
-            .lines()
-            .map(str::trim)
-            .filter(|line| line.starts_with("seedbed "));
-        for command in commands {
-            if command.starts_with("seedbed kubeconfig") {
-                lost.iter().try_for_each(Machine::boot)?;
-                block_until("all machines", MACHINES_LIMIT, || {
-                    outside("seedbed status prod -n clusters")
-                })?;
-                site.awaits(
-                    "{.status.conditions[?(@.type==\"Paused\")].reason}",
-                    "Moved",
-                )?;
-            }
-            tell("servers", &outside(command)?);
-        }
-        let is_ready = "{.status.conditions[?(@.type==\"Ready\")].status} {.status.etcdMembers}";
-        site.awaits(is_ready, "True 3/3")?;
-        site.run("kubectl get configmap written").map(drop)
-    });
-}
-
 /// The two lines that the README begins with.
-fn commands_of_the_readme() -> Result<[String; 2]> {
+pub fn commands_of_the_readme() -> Result<[String; 2]> {
     let readme = fs::read_to_string(checkout().join("README.md"))?;
     let line = |start| readme.lines().find(|line| line.starts_with(start));
     let [init, up] = ["seedbed init ", "seedbed up "].map(|start| line(start).map(str::to_owned));

@@ -114,7 +114,7 @@ impl<'a> Cluster<'a> {
                 "the machines run another cluster than the one in --state; give the right directory".to_owned(),
             ),
             false => Wait::For(
-                "an API server; if that takes minutes, see journalctl -u kubelet on a machine".to_owned(),
+                "an API server; if that takes minutes, see journalctl -u kubelet on a machine, or docs/moving.md after a lost quorum".to_owned(),
             ),
         })
     }
