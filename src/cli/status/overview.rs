@@ -230,7 +230,7 @@ impl Cluster {
 }
 
 /// What a person has to do. A summary says "none", at times with a hint where to watch.
-fn advice(summary: &Summary) -> Option<&str> {
+pub(super) fn advice(summary: &Summary) -> Option<&str> {
     Some(&*summary.act).filter(|act| !act.starts_with("none"))
 }
 

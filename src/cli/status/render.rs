@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 
-use super::overview::{Backups, span};
+use super::overview::{Backups, advice, span};
 use crate::controllers::backups::in_words;
 use crate::crd::{MachineConfigFormat, MachineStatus, MemberStatus};
 use crate::domain::NodeName;
@@ -44,7 +44,14 @@ impl Item {
 
 /// The state, what happens next and what a person has to do, in one line.
 pub fn headline(view: &View) -> String {
-    let Summary { is, next, act, .. } = summary(view);
+    let summary = summary(view);
+    let backups = Backups::of(view);
+    let fails = backups.as_ref().and_then(Backups::problem).is_some();
+    let act = match (advice(&summary), fails) {
+        (None, true) => "check its backups",
+        _ => &summary.act,
+    };
+    let Summary { is, next, .. } = &summary;
     format!(
         "{} is {is}. Next: {next}. Action needed: {act}.",
         view.name()
@@ -112,8 +119,11 @@ fn backups(view: &View) -> Option<Item> {
         "False" => Some(condition(&said)),
         _ => (!said.message.is_empty()).then(|| Item::leaf(said.message)),
     };
+    // The store may have some that cannot be listed.
+    let has_failed = row.is_some_and(|row| row.failure.is_some());
+    let none = if has_failed { "none known" } else { "none yet" };
     Some(Item {
-        text: format!("Backups: {}", newest.as_deref().unwrap_or("none yet")),
+        text: format!("Backups: {}", newest.as_deref().unwrap_or(none)),
         below: below.into_iter().collect(),
     })
 }

@@ -142,6 +142,27 @@ fn restarting_a_machine() {
 }
 
 #[test]
+fn moving_the_leader_is_part_of_a_rollout() {
+    let mut state = State::ready();
+    state.not_ready("MembershipChanging", "etcd: move leadership");
+    assert_eq!(verdict(&state.view()).is, "changing its members");
+    let plan = json!({"hash": "0123456789abcdef", "strategy": "InPlace", "class": "AllPods", "machines": []});
+    state.control_plane["status"]["rollout"] = json!({"phase": "Rolling", "plan": plan});
+    assert_eq!(verdict(&state.view()).is, "rolling out a change");
+}
+
+#[test]
+fn backups_that_fail_need_action_and_leave_the_exit_code_alone() {
+    let mut state = State::ready();
+    state.control_plane["spec"]["backup"] = json!({"volume": {}, "recipients": []});
+    state.control_plane["status"]["backup"] = json!({"failure": "the operator has no volume"});
+    let text = render(&state.view());
+    assert!(text.contains("Action needed: check its backups."), "{text}");
+    assert!(text.contains("Backups: none known"), "{text}");
+    assert_eq!(verdict(&state.view()).exit_code(), 0);
+}
+
+#[test]
 fn ready() {
     check("ready", &State::ready(), 0);
 }

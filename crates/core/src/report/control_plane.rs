@@ -16,7 +16,7 @@ use crate::conditions::{
 };
 use crate::crd::{
     ControlPlane, ControlPlaneStatus, EtcdCluster, EtcdClusterStatus, MachineStatus, MemberStatus,
-    RolloutPhase, RolloutStep,
+    RolloutPhase, RolloutStep, RolloutStrategy,
 };
 use crate::domain::{NodeName, parse_go_duration};
 use crate::objects::ledger::has_booted;
@@ -104,6 +104,13 @@ impl View {
         let rollout = self.status()?.rollout.as_ref()?;
         let machine = rollout.machine.as_deref();
         machine.filter(|_| rollout.step == Some(RolloutStep::Replace))
+    }
+
+    fn changes_in_place(&self) -> bool {
+        let rollout = self.status().and_then(|status| status.rollout.as_ref());
+        let rollout = rollout.filter(|rollout| rollout.phase == RolloutPhase::Rolling);
+        rollout.and_then(|rollout| rollout.plan.as_ref()?.strategy)
+            == Some(RolloutStrategy::InPlace)
     }
 
     /// Refers to a command that shows more, ready to be typed.
@@ -383,6 +390,10 @@ fn changing(view: &View) -> Summary {
         .and_then(|etcd| etcd.pending_operation.as_ref());
     let window = pending.filter(|pending| pending.is_window());
     let restart = window.and_then(|window| Some((window.machine.as_ref()?, &window.reason)));
+    let in_place = || {
+        let next = "machines change in place, one after another";
+        says("rolling out a change", next, &watch)
+    };
     match (true_reason(view.conditions(), RECONCILING), restart) {
         (Some(Reason::AwaitingWindow), _) => {
             let next = "the next machine changes when it opens";
@@ -391,10 +402,7 @@ fn changing(view: &View) -> Summary {
         (Some(Reason::RollingOut), _) if view.reimaged().is_some() => {
             says("rolling out a change", REIMAGING, &plan)
         }
-        (Some(Reason::RollingOut), _) => {
-            let next = "machines change in place, one after another";
-            says("rolling out a change", next, &watch)
-        }
+        (Some(Reason::RollingOut), _) => in_place(),
         (_, Some((machine, request))) => match request.as_deref().and_then(RolloutWindow::parse) {
             Some(window) => {
                 let what = match window.is_for_kubelet {
@@ -418,6 +426,8 @@ fn changing(view: &View) -> Summary {
             &format!("nothing until the rule below allows it, {explain}"),
             view.look_after().as_deref().unwrap_or("see below"),
         ),
+        // Between two machines, etcd's leader moves or a window closes.
+        (_, None) if view.changes_in_place() && view.boot().is_none() => in_place(),
         // Somebody has to boot the machine of a new member. Everything else happens by itself.
         (_, None) => says(
             "changing its members",
