@@ -51,7 +51,9 @@ use crate::versions::{KUBELETS_BEHIND, images};
 #[derive(Args)]
 pub(super) struct Plan {
     /// Name of a ControlPlane, EtcdCluster or NodePool. If a NodePool has the name of its ControlPlane, both are shown.
-    name: String,
+    /// Default with --file: all in the manifest.
+    #[arg(required_unless_present = "files")]
+    name: Option<String>,
 
     /// Manifest with the object as it is to be. Can be given several times; "-" reads standard input.
     #[arg(short, long = "file", alias = "filename", value_name = "FILE")]
@@ -71,11 +73,10 @@ pub(super) struct Plan {
 
 /// Prints the plan. The exit code is the highest of all objects shown.
 pub(super) async fn plan(args: Plan, out: &mut impl Write) -> Result<ExitCode, Box<dyn Error>> {
-    if !args.files.is_empty() {
+    let (Some(name), []) = (&args.name, &args.files[..]) else {
         return args.output.print(&of_manifest(&args).await?, out);
-    }
+    };
     let (client, namespace) = seed::connect(args.namespace).await?;
-    let name = &args.name;
     let read = async || {
         let owner = seed::owner_of_machines(&client, &namespace, name).await?;
         let pool: Option<Arc<NodePool>> = seed::find(&client, &namespace, name).await?;
@@ -110,23 +111,35 @@ async fn of_manifest(args: &Plan) -> Result<Answer, Box<dyn Error>> {
     let old = diff::seed::read(&mut new, args.namespace.clone()).await?;
     let (name, now) = (&args.name, Clock::system().now());
     let (mut views, mut later) = (Vec::new(), String::new());
-    let mut control_planes = new.control_planes.iter();
-    let mut etcd_clusters = new.etcd_clusters.iter();
-    if let Some(object) = control_planes.find(|object| object.name_any() == *name) {
+    let is_meant = |own: String| name.as_ref().is_none_or(|name| *name == own);
+    for object in new
+        .control_planes
+        .iter()
+        .filter(|it| is_meant(it.name_any()))
+    {
         check_immutable(object, &old.control_planes)?;
         views.push(serving::control_plane(object, &old, &new, now)?);
-        later = releases(&resolved(object, &new)?);
-    } else if let Some(object) = etcd_clusters.find(|object| object.name_any() == *name) {
-        check_immutable(object, &old.etcd_clusters)?;
-        views.push(serving::etcd_cluster(object, &old, &new, now)?);
+        later += &releases(&resolved(object, &new)?);
     }
-    let mut pools = new.node_pools.iter();
-    if let Some(object) = pools.find(|object| object.name_any() == *name) {
+    // A name means the ControlPlane first.
+    if name.is_none() || views.is_empty() {
+        for object in new
+            .etcd_clusters
+            .iter()
+            .filter(|it| is_meant(it.name_any()))
+        {
+            check_immutable(object, &old.etcd_clusters)?;
+            views.push(serving::etcd_cluster(object, &old, &new, now)?);
+        }
+    }
+    for object in new.node_pools.iter().filter(|it| is_meant(it.name_any())) {
         views.push(applied(object, &old, &new, now)?);
     }
     let Some(mut answer) = answer(&views) else {
-        let why =
-            format!("the files have no ControlPlane {name:?}, nor an EtcdCluster or a NodePool");
+        let name = name
+            .as_ref()
+            .map_or_else(String::new, |name| format!(" {name:?}"));
+        let why = format!("the files have no ControlPlane{name}, nor an EtcdCluster or a NodePool");
         return Err(why.into());
     };
     answer.text.push(&later);

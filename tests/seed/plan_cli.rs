@@ -88,6 +88,7 @@ fn a_node_pool_is_shown_before_and_while_it_changes() {
         let file = file.to_str().context("UTF-8")?;
         for (name, arguments) in [
             ("node-pool-file", &["plan", "workers", "-f", file][..]),
+            ("node-pool-file", &["plan", "-f", file][..]),
             ("node-pool", &["plan", "workers"][..]),
             ("node-pool-explained", &["explain", "workers"][..]),
         ] {
