@@ -70,6 +70,14 @@ fn a_lost_quorum_is_repaired_with_one_command_and_the_old_members_join_again() {
             .context("no revision")?;
         ensure!(revision.parse::<u64>()? > 1_000_000_000, "{revision}");
 
+        block_until("the status to say how old machines join", LIMIT, || {
+            let said = stage.seedbed(&["status", "rescue", "-n", NAMESPACE])?;
+            ensure!(
+                said.contains("before the restore only has to run"),
+                "{said}"
+            );
+            Ok(())
+        })?;
         // Together, they would be a majority of the old cluster.
         lost.iter().try_for_each(|machine| machine.boot())?;
         all_have(&cluster, &machines, &found)?;

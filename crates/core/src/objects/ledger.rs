@@ -136,10 +136,12 @@ pub fn has_booted(cluster: Option<&EtcdCluster>, machine: &NodeName) -> bool {
 /// Begins the founding token of a cluster that an EtcdRestore has made.
 pub const RESTORED: &str = "restore-";
 
-/// Whether an EtcdRestore has made the present cluster.
+/// Whether an EtcdRestore has made the present cluster, as far back as the decisions in its status reach. The ledger cannot tell,
+/// because it keeps the first founding.
 pub fn is_restored(cluster: Option<&EtcdCluster>) -> bool {
-    let founding = founded(cluster).and_then(|ledger| ledger.founding.as_ref());
-    founding.is_some_and(|founding| founding.token.starts_with(RESTORED))
+    let status = cluster.and_then(|cluster| cluster.status.as_ref());
+    let mut decisions = status.into_iter().flat_map(|status| &status.decisions);
+    decisions.any(|decision| decision.step.starts_with("found cluster "))
 }
 
 /// Whether the member on a machine is healthy.
