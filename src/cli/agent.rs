@@ -7,10 +7,13 @@ use crate::runtime::telemetry::{self, LogFormat};
 use crate::runtime::{executor, shutdown};
 use crate::virtual_ip;
 
+/// kube's client would log each answer of a pod that is not ready as an error, twice a second in every restart.
+const LOG_FILTER: &str = "info,kube_client::client::builder=off";
+
 /// Serves the operator's requests until a signal comes.
 pub(super) fn agent(settings: &Settings) -> Result<(), Box<dyn Error>> {
     super::choose_crypto();
-    telemetry::init(LogFormat::Text, "info")?;
+    telemetry::init(LogFormat::Text, LOG_FILTER)?;
     executor()?.block_on(async {
         let shutdown = shutdown::on_signal()?;
         Ok(agent::run(settings, shutdown).await?)
@@ -20,21 +23,20 @@ pub(super) fn agent(settings: &Settings) -> Result<(), Box<dyn Error>> {
 /// Makes the change that the agent has recorded.
 pub(super) fn restart_kubelet(settings: &Settings) -> Result<(), Box<dyn Error>> {
     super::choose_crypto();
-    telemetry::init(LogFormat::Text, "info")?;
+    telemetry::init(LogFormat::Text, LOG_FILTER)?;
     executor()?.block_on(agent::restart_kubelet(settings));
     Ok(())
 }
 
 /// Carries out the task of a restore that the agent has recorded.
 pub(super) fn restore_etcd(settings: &Settings) -> Result<(), Box<dyn Error>> {
-    telemetry::init(LogFormat::Text, "info")?;
+    telemetry::init(LogFormat::Text, LOG_FILTER)?;
     Ok(agent::restore_etcd(settings)?)
 }
 
 /// Competes for the shared address until a signal comes.
 pub(super) fn virtual_ip(machine: &virtual_ip::Machine) -> Result<(), Box<dyn Error>> {
     super::choose_crypto();
-    // The client would log each answer of an API server that is not ready.
-    telemetry::init(LogFormat::Text, "info,kube_client::client::builder=off")?;
+    telemetry::init(LogFormat::Text, LOG_FILTER)?;
     executor()?.block_on(async { Ok(virtual_ip::run(machine, shutdown::on_signal()?).await?) })
 }

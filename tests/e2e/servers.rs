@@ -256,6 +256,8 @@ fn changes_an_argument_without_a_failed_request(site: &Site) -> Result<()> {
     )?;
     load.end()?.check_nothing_failed(Changes::rollouts(1))?;
     ensure!(site.holder()?.name() == holder, "the address has moved");
+    let log = site.run("kubectl -n kube-system logs seedbed-agent-server-1")?;
+    ensure!(!log.contains("ERROR"), "{log}");
     Ok(())
 }
 
