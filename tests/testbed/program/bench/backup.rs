@@ -140,6 +140,7 @@ impl<'a> Cluster<'a> {
             "spec": {
                 "version": "3.7.0", "size": 1, "machines": [{"name": "e-1", "address": ADDRESS}],
                 "extraArgs": [{"name": "quota-backend-bytes", "value": "4294967296"}],
+                "kubelet": {"config": {"cgroupDriver": "cgroupfs", "failCgroupV1": false, "failSwapOn": false}},
                 "backup": store.spec(),
             },
         });
