@@ -15,7 +15,8 @@ use super::{objects, seed};
 
 const MEMORY_GOAL: f64 = 40.0;
 /// The operator counts as settled after this time without a write.
-const QUIET: Duration = Duration::from_secs(15);
+/// Longer than the pause between two probes, the second of which still finds the certificates of kubelets.
+const QUIET: Duration = Duration::from_secs(45);
 const LIMIT: Duration = Duration::from_secs(600);
 
 /// Measures with one ControlPlane whose machines do not answer.
