@@ -104,6 +104,10 @@ fn args(owner: ArgOwner) -> Values {
         .prop_filter("not together", move |args| {
             rival_args(owner, args).is_empty()
         })
+        .prop_filter("a kubelet enforces nothing twice", |args| {
+            let enforcements = args.iter().filter(|a| a.name == "enforce-node-allocatable");
+            enforcements.count() < 2
+        })
         .prop_map(|args| json!(args))
         .boxed()
 }
