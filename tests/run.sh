@@ -30,6 +30,9 @@ END
 cache=${SEEDBED_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/seedbed}
 logs=${CARGO_TARGET_DIR:-target}/test-logs
 summary=$logs/summary
+# Cargo sets this for the tests that it starts, but most are started by this script.
+PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-$(sed -n 's/^PROPTEST_RNG_SEED = "\(.*\)"$/\1/p' .cargo/config.toml)}
+export PROPTEST_RNG_SEED
 started=$SECONDS
 passed=0
 failed=0

@@ -10,7 +10,6 @@ use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 use object_store::ObjectStoreExt;
 use proptest::prelude::*;
-use proptest::test_runner::{Config, RngSeed};
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -224,8 +223,6 @@ async fn no_damage_goes_unnoticed() {
 }
 
 proptest! {
-    #![proptest_config(Config { rng_seed: RngSeed::Fixed(37), failure_persistence: None, ..Config::default() })]
-
     #[test]
     fn retention_keeps_what_it_promises_and_no_more(
         found in prop::collection::btree_map((0..60_000_i64, 1..3_u32), prop::bool::weighted(0.9), 0..80),

@@ -3,8 +3,7 @@
 //! One dry run of `kubeadm init` gives the files of the first machine and the objects of its cluster. Both are compared as
 //! in `kubeadm_files` and `kubeadm_objects`, with the same list of reasons.
 //!
-//! A failure prints its seed and the smallest spec that still fails. Every later run begins with the seeds in
-//! `tests/proptest-regressions`.
+//! A failure prints the smallest spec that still fails. `PROPTEST_RNG_SEED` picks other specs.
 
 mod flag_values;
 mod json_values;
@@ -14,6 +13,7 @@ mod specs;
 use std::path::Path;
 
 use proptest::prelude::*;
+use proptest::test_runner::TestRunner;
 use seedbed::domain::ControlPlane;
 
 use crate::file_differences::Report;
@@ -35,21 +35,28 @@ fn whatever_a_spec_says_kubeadm_writes_the_same() {
     let program = testbed::build::program(testbed::Component::Kubernetes, "kubeadm");
     let program = program.expect("the real kubeadm");
     let hostname = sample_configs::hostname();
-    let some = || {
-        let config = ProptestConfig {
-            // Each step of shrinking takes as long as a case.
-            max_shrink_iters: 40,
-            ..ProptestConfig::with_cases(cases() / AT_ONCE)
-        };
-        proptest!(config, |(spec in specs::random())| {
-            let control_plane = sample_configs::resolved(spec.object(), &hostname, minimal::VERSION);
+    let config = ProptestConfig {
+        // Each step of shrinking takes as long as a case.
+        max_shrink_iters: 40,
+        failure_persistence: None,
+        ..ProptestConfig::with_cases(cases() / AT_ONCE)
+    };
+    let some = |rng| {
+        let mut runner = TestRunner::new_with_rng(config.clone(), rng);
+        let outcome = runner.run(&specs::random(), |spec| {
+            let control_plane =
+                sample_configs::resolved(spec.object(), &hostname, minimal::VERSION);
             let differences = differences(&program, &control_plane);
             prop_assert!(differences.is_empty(), "{}", differences.join("\n"));
+            Ok(())
         });
+        outcome.unwrap_or_else(|failure| panic!("{failure}"));
     };
+    // With the seed itself, all threads would try the same specs.
+    let mut seeded = TestRunner::new(config.clone());
     std::thread::scope(|scope| {
-        for _ in 0..AT_ONCE {
-            scope.spawn(some);
+        for rng in (0..AT_ONCE).map(|_| seeded.new_rng()) {
+            scope.spawn(move || some(rng));
         }
     });
 }

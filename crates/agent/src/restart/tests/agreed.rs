@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::os::unix::fs::symlink;
 
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 
 use super::*;
 use crate::domain::sha256_hex;
@@ -196,7 +195,7 @@ fn put_right(machine: &Machine, spec: &MachineSpec, path: &str) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 64, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(64))]
 
     /// Whatever has happened: an agent takes every change that the operator sees no obstacle to, and a person who puts right
     /// what the status names gets a machine that changes again.
