@@ -24,6 +24,7 @@ use self::applied::applied;
 use self::serving::resolved;
 use self::text::{NO_WAY_BACK, exit_code, text};
 pub(super) use self::text::{Progress, Rollout, View};
+use super::manifest::title;
 use super::output::{Answer, Output, Text, Tone};
 use super::seed::{self, Owner};
 use super::{diff, manifest};
@@ -51,7 +52,7 @@ use crate::versions::{KUBELETS_BEHIND, images};
 #[derive(Args)]
 pub(super) struct Plan {
     /// Name of a ControlPlane, EtcdCluster or NodePool. If a NodePool has the name of its ControlPlane, both are shown.
-    /// Default with --file: all in the manifest.
+    /// Default with --file: all in the manifest, and the NodePools of its ControlPlanes.
     #[arg(required_unless_present = "files")]
     name: Option<String>,
 
@@ -108,32 +109,34 @@ fn answer(views: &[View]) -> Option<Answer> {
 /// How a manifest would change running machines.
 async fn of_manifest(args: &Plan) -> Result<Answer, Box<dyn Error>> {
     let mut new = manifest::read(&args.files)?;
+    // Reading the seed adds the objects that these need.
+    let given = new.names();
     let old = diff::seed::read(&mut new, args.namespace.clone()).await?;
     let (name, now) = (&args.name, Clock::system().now());
     let (mut views, mut later) = (Vec::new(), String::new());
-    let is_meant = |own: String| name.as_ref().is_none_or(|name| *name == own);
-    for object in new
-        .control_planes
-        .iter()
-        .filter(|it| is_meant(it.name_any()))
-    {
-        check_immutable(object, &old.control_planes)?;
-        views.push(serving::control_plane(object, &old, &new, now)?);
-        later += &releases(&resolved(object, &new)?);
+    let is_meant =
+        |own: String, by_default: bool| name.as_ref().map_or(by_default, |name| *name == own);
+    for object in &new.control_planes {
+        if is_meant(object.name_any(), given.contains(&title(object))) {
+            check_immutable(object, &old.control_planes)?;
+            views.push(serving::control_plane(object, &old, &new, now)?);
+            later += &releases(&resolved(object, &new)?);
+        }
     }
     // A name means the ControlPlane first.
     if name.is_none() || views.is_empty() {
-        for object in new
-            .etcd_clusters
-            .iter()
-            .filter(|it| is_meant(it.name_any()))
-        {
-            check_immutable(object, &old.etcd_clusters)?;
-            views.push(serving::etcd_cluster(object, &old, &new, now)?);
+        for object in &new.etcd_clusters {
+            if is_meant(object.name_any(), given.contains(&title(object))) {
+                check_immutable(object, &old.etcd_clusters)?;
+                views.push(serving::etcd_cluster(object, &old, &new, now)?);
+            }
         }
     }
-    for object in new.node_pools.iter().filter(|it| is_meant(it.name_any())) {
-        views.push(applied(object, &old, &new, now)?);
+    for object in &new.node_pools {
+        // A pool changes with its ControlPlane.
+        if is_meant(object.name_any(), true) {
+            views.push(applied(object, &old, &new, now)?);
+        }
     }
     let Some(mut answer) = answer(&views) else {
         let name = name
