@@ -126,10 +126,14 @@ fn a_successor_of_the_same_name_starts_from_scratch() {
             .await?;
         space.delete::<ControlPlane>("prod").await?;
         let uid = space.control_plane(control_plane("prod")).await?.uid();
-        let message = space
-            .condition("prod", "Reconciling", "True", "AwaitingDeletion")
-            .await?;
-        ensure!(message.contains("prod-ca"), "{message}");
+        // At first it may name a Secret that the garbage collector is about to delete.
+        until("the held CA to be awaited", async || {
+            let said = space.condition("prod", "Reconciling", "True", "AwaitingDeletion");
+            let said = said.await?;
+            ensure!(said.contains("prod-ca"), "{said}");
+            Ok(())
+        })
+        .await?;
         for name in held {
             space.patch::<Secret>(name, &hold(false)).await?;
         }
