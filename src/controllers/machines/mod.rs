@@ -44,6 +44,9 @@ use crate::machine::{LackingFile, MachineSpec};
 use crate::rollout::group::MachineGroup;
 use crate::rollout::{Attempt, Attempts, MachineAnswers, with_attempts};
 
+/// A machine that refuses a new agent for this long is not just pulling and trying its image.
+const AGENT_TRIAL: Duration = Duration::from_secs(600);
+
 /// What the driver remembers of an object's machines between reconciles.
 #[derive(Default)]
 pub struct MachineMemory {
@@ -56,6 +59,8 @@ pub struct MachineMemory {
     asked: Expiring<()>,
     /// The last attempts to send machines reloadable files.
     attempts: Expiring<Attempts>,
+    /// The first machine that refuses a new agent, with the generation of the spec. Its age tells since when.
+    refusing_agent: Expiring<(NodeName, Option<i64>)>,
     served: ServedMemory,
 }
 
@@ -127,11 +132,33 @@ impl<K: Resource<DynamicType = ()> + Sync> Driver<'_, K> {
         let reloads: Vec<Action> = due.iter().map(reload).collect();
         let sent = self.take(group, &reloads, source, permit).await?;
         let attempts = self.note_attempts(group, sent, time);
+        let mut standing = policy.standing(&decision, &answers.agents, &attempts);
+        standing.is_agent_refused = self.agent_refused_for(answers, &attempts, time) >= AGENT_TRIAL;
         Ok(Rolled {
-            standing: policy.standing(&decision, &answers.agents, &attempts),
+            standing,
             decision,
             attempts,
         })
+    }
+
+    /// How long the same machine has refused the agent of this spec; zero if none does.
+    fn agent_refused_for(
+        &self,
+        answers: &MachineAnswers,
+        attempts: &Attempts,
+        now: Duration,
+    ) -> Duration {
+        let known = &self.memory.refusing_agent;
+        let mut refused = attempts.iter().filter(|(_, last)| last.refused.is_some());
+        let refusing = refused.find(|(machine, _)| {
+            matches!(answers.agents.get(*machine), Some(Ok(account)) if status::lacks_agent(account))
+        });
+        match refusing.map(|(machine, _)| (machine.clone(), self.object.meta().generation)) {
+            None => known.forget(),
+            Some(same) if known.get(now, Duration::MAX).as_deref() == Some(&same) => {}
+            Some(other) => known.put(Arc::new(other), now),
+        }
+        known.age(now)
     }
 
     /// Remembers which machines were `sent` reloadable files, and returns all attempts.

@@ -18,6 +18,8 @@ use crate::rollout::{self, Attempts, workers};
 const SILENCE: SignedDuration = SignedDuration::from_mins(10);
 const RELOADING: &str =
     "machines get a new agent, certificates or other files that need no restart";
+const AGENT_REFUSED: &str =
+    "the new agent does not start; correct agent.image, or let machines pull that image";
 
 /// What the phase of a rollout does not tell.
 #[derive(Clone, Copy, Debug, Default)]
@@ -29,6 +31,8 @@ pub struct Standing {
     needs_person: bool,
     /// Agents are still taking files that need no restart. These have no plan.
     is_reloading: bool,
+    /// A machine has refused a new agent for longer than a pull and a trial take.
+    pub(super) is_agent_refused: bool,
 }
 
 impl Standing {
@@ -49,6 +53,7 @@ impl Standing {
                 is_wanted: true,
                 needs_person: true,
                 is_reloading,
+                ..Self::default()
             };
         };
         let is_in_place = facts.strategy == RolloutStrategy::InPlace;
@@ -81,6 +86,7 @@ impl Standing {
                 || needs_nobody,
             needs_person: is_stuck || has_leftover,
             is_reloading,
+            ..Self::default()
         }
     }
 
@@ -99,6 +105,7 @@ impl Standing {
             is_wanted: spec_has_changed || is_approved,
             needs_person: !is_reloading && workers::is_stuck(facts),
             is_reloading,
+            ..Self::default()
         }
     }
 
@@ -108,7 +115,7 @@ impl Standing {
         Self {
             is_wanted: reasons.into_iter().flatten().any(Reason::is_of_rollout),
             needs_person: reasons.contains(&Some(Reason::RolloutHeld)),
-            is_reloading: false,
+            ..Self::default()
         }
     }
 }
@@ -141,6 +148,7 @@ pub fn add(
         is_wanted,
         needs_person,
         is_reloading,
+        is_agent_refused,
     } = rollout.standing;
     let agents = stored.iter().find(|old| old.type_ == AGENTS_CONNECTED);
     let has_lost_agent = conditions.state(AGENTS_CONNECTED) == Some(State::False)
@@ -152,9 +160,14 @@ pub fn add(
         .iter()
         .any(|old| old.observed_generation < generation)
         || true_reason(stored, RECONCILING) == Some(Reason::RollingOut);
+    let was_held = true_reason(stored, STALLED) == Some(Reason::RolloutHeld);
     let mut message = rollout.message.unwrap_or("machines are being changed");
     let (kind, reason) = match rollout.phase {
         RolloutPhase::Failed => (STALLED, Reason::RolloutFailed),
+        RolloutPhase::Idle if is_agent_refused && (follows_spec || was_held) => {
+            message = AGENT_REFUSED;
+            (STALLED, Reason::RolloutHeld)
+        }
         RolloutPhase::Idle if is_reloading && follows_spec => {
             message = RELOADING;
             (RECONCILING, Reason::RollingOut)
@@ -162,6 +175,10 @@ pub fn add(
         RolloutPhase::Idle => return,
         _ if !is_wanted => return,
         RolloutPhase::AwaitingApproval => (STALLED, Reason::AwaitingApproval),
+        RolloutPhase::Held if is_agent_refused => {
+            message = AGENT_REFUSED;
+            (STALLED, Reason::RolloutHeld)
+        }
         RolloutPhase::Held if needs_person || has_lost_agent => (STALLED, Reason::RolloutHeld),
         RolloutPhase::Held | RolloutPhase::Rolling => (RECONCILING, Reason::RollingOut),
         RolloutPhase::AwaitingWindow => (RECONCILING, Reason::AwaitingWindow),
