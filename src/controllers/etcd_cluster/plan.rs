@@ -25,7 +25,7 @@ use crate::membership::{
     FoundingFacts, FoundingStep, Freeze, History, Identity, LedgerRecord, MemberHealth, Operation,
     founders, founding_step, health, identity,
 };
-use crate::objects::ledger::slots;
+use crate::objects::ledger::{members as recorded_members, slots};
 
 /// What to do, and what is known.
 #[derive(Debug)]
@@ -273,7 +273,7 @@ fn founded(
         LedgerBackup::Agrees(found) | LedgerBackup::Read(found) => **found == record,
         LedgerBackup::Missing | LedgerBackup::LeftOver | LedgerBackup::Unreadable(_) => false,
     };
-    let (voters, healthy) = count(observed, members.membership());
+    let (voters, healthy) = count(observed, members.membership(), &ledger);
     Plan {
         backup: (!in_place).then_some(BackupWrite::Update(record)),
         requeue: pace(observed, members.membership(), healthy),
@@ -358,13 +358,19 @@ fn later(
 }
 
 /// Counts the voters, and those that are healthy by their answers in this round.
-fn count(observed: &Observed, membership: Option<&Membership>) -> (usize, usize) {
+fn count(observed: &Observed, membership: Option<&Membership>, ledger: &Ledger) -> (usize, usize) {
     let learner = |name: &str| {
         let mut learners = membership.into_iter().flat_map(|m| m.facts.learners());
         learners.any(|learner| learner.name == name)
     };
+    // The round that verifies a removal has still probed that member.
+    let is_removed = |name: &str| {
+        membership.is_some() && recorded_members(ledger).all(|member| member.name != name)
+    };
     let members = observed.views.members.iter();
-    let voters: Vec<_> = members.filter(|view| !learner(&view.name)).collect();
+    let voters: Vec<_> = members
+        .filter(|view| !learner(&view.name) && !is_removed(&view.name))
+        .collect();
     let healthy = |view: &&&crate::membership::MemberView| {
         health(view, &observed.views) == MemberHealth::Healthy
     };
