@@ -1,7 +1,7 @@
 //! The rules for growing a cluster: additions and promotions.
 
 use super::{Facts, Health, Progress, Step, hold, quorum, removed_voter};
-use crate::membership::goal::Candidate;
+use crate::membership::goal::{Candidate, MAX_ATTEMPTS};
 use crate::membership::verdict::Freeze;
 
 /// I3.
@@ -89,9 +89,10 @@ pub fn parity(step: &Step, facts: &Facts) -> Result<(), String> {
     let free = free_machines(facts).count();
     hold(grows_even && free < needed_elsewhere, || {
         format!(
-            "{} voters survive no more losses than {voters}, and no machine is free for one more{}",
+            "{} voters survive no more losses than {voters}, and no machine is free for one more{}{}",
             voters + 1,
-            kept_out(facts)
+            kept_out(facts),
+            given_up(facts)
         )
     })
 }
@@ -118,6 +119,16 @@ pub fn kept_out(facts: &Facts) -> String {
         ))
     });
     kept_out.collect()
+}
+
+/// Names the machines that have no attempt left, for people.
+fn given_up(facts: &Facts) -> String {
+    let is_given_up = |machine: &&Candidate| machine.attempts >= MAX_ATTEMPTS && !machine.came_back;
+    let advice = without_member(facts).filter(is_given_up).map(|machine| {
+        let name = &machine.name;
+        format!("; {name} did not start as a member: boot it, or replace it in spec.machines")
+    });
+    advice.collect()
 }
 
 fn without_member(facts: &Facts) -> impl Iterator<Item = &Candidate> {
