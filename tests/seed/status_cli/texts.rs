@@ -44,6 +44,16 @@ fn waiting_for_machines() {
     check("waiting-for-machines", &State::awaiting(), 1);
 }
 
+/// Two lost machines that return together are a majority of the old cluster.
+#[test]
+fn after_a_restore_machines_do_not_boot_in_any_order() {
+    let mut state = State::awaiting();
+    state.etcd()["decisions"] =
+        json!([{"time": NOW, "step": "found cluster 66623ae8ce71abc8", "because": "a restore"}]);
+    let next = verdict(&state.view()).next;
+    assert!(next.ends_with("one at a time"), "{next}");
+}
+
 /// Whoever may write a status could otherwise have commands run by those who read it.
 #[test]
 fn no_status_adds_words_to_a_command() {
@@ -422,6 +432,18 @@ fn paused() {
     state.set("Paused", "True", "Paused", "spec.paused is set");
     state.set("Ready", "False", "Paused", "spec.paused is set");
     check("paused", &state, 2);
+}
+
+/// Another seed has restored the cluster, and the operator's own pods were on the lost machines.
+#[test]
+fn a_status_from_before_a_move_does_not_count() {
+    let mut state = State::ready();
+    state.control_plane["metadata"]["annotations"] =
+        json!({"seedbed.dev/moved-to": "another seed"});
+    let summary = verdict(&state.view());
+    assert_eq!(summary.is, "not managed by this seed");
+    assert!(summary.act.contains("seedbed move"), "{}", summary.act);
+    assert_eq!(summary.exit_code(), 2);
 }
 
 #[test]

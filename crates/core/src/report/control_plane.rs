@@ -19,7 +19,7 @@ use crate::crd::{
     RolloutPhase, RolloutStep, RolloutStrategy,
 };
 use crate::domain::{NodeName, parse_go_duration};
-use crate::objects::ledger::has_booted;
+use crate::objects::ledger::{has_booted, is_restored};
 use crate::objects::marks::RolloutWindow;
 use crate::pki::secret_names::{self, PkiSecret};
 
@@ -234,7 +234,7 @@ pub fn summary(view: &View) -> Summary {
     let observed = view.status().and_then(|status| status.observed_generation);
     let etcd = view.etcd_status().map_or(&[][..], |etcd| &etcd.conditions);
     let etcd = view.etcd.is_ok().then_some(etcd);
-    let phase = phase(&object.metadata, observed, conditions, etcd);
+    let phase = phase(object, observed, conditions, etcd);
     let general = general(object, phase, conditions, view.members());
     let restore = etcd.and_then(|etcd| find(etcd, ETCD_HEALTHY));
     let restore = restore.filter(|health| Reason::of(health) == Some(Reason::Restoring));
@@ -271,7 +271,10 @@ pub fn summary(view: &View) -> Summary {
         Phase::AwaitingMachines => {
             let unbooted = joined(view.unbooted());
             let act = unbooted.map(|names| format!("boot {names} from their Secrets, see below"));
-            let next = "etcd and the API servers start as machines boot, in any order";
+            let next = match is_restored(view.etcd_cluster()) {
+                true => "the restored machine starts its API server, then the others join one at a time",
+                false => "etcd and the API servers start as machines boot, in any order",
+            };
             phase.says("waiting for its machines", next, or_none(&act))
         }
         Phase::Starting => phase.says(
@@ -405,12 +408,13 @@ fn changing(view: &View) -> Summary {
         (Some(Reason::RollingOut), _) => in_place(),
         (_, Some((machine, request))) => match request.as_deref().and_then(RolloutWindow::parse) {
             Some(window) => {
-                let what = match window.is_for_kubelet {
-                    true => "the kubelet",
-                    false => "static pods",
+                let is = match window.is_for_kubelet {
+                    true => format!("restarting the kubelet of {machine}"),
+                    // The window does not tell whether pods restart, the machine reboots, or only a file is written.
+                    false => format!("changing {machine} in place"),
                 };
                 let next = "the other machines follow, one after the other";
-                says(&format!("restarting {what} of {machine}"), next, &watch)
+                says(&is, next, &watch)
             }
             None => says(
                 &format!("holding etcd membership changes while {machine} restarts"),

@@ -13,7 +13,7 @@ use crate::crd::{EtcdCluster, EtcdClusterStatus, MemberRole, MemberStatus};
 /// The health of the cluster, what happens next and what a person has to do.
 pub fn summary(cluster: &EtcdCluster, status: &EtcdClusterStatus) -> Summary {
     let (observed, conditions) = (status.observed_generation, &status.conditions[..]);
-    let phase = phase(&cluster.metadata, observed, conditions, Some(conditions));
+    let phase = phase(cluster, observed, conditions, Some(conditions));
     let health = message(conditions, ETCD_HEALTHY).unwrap_or("nothing is known yet");
     Summary {
         is: health.to_owned(),

@@ -7,7 +7,7 @@ pub mod control_plane;
 pub mod etcd_cluster;
 pub mod node_pool;
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Resource, ResourceExt};
 use serde::Serialize;
 
@@ -16,6 +16,7 @@ use crate::conditions::{
     true_reason,
 };
 use crate::crd::{MemberStatus, RolloutPhase};
+use crate::objects::hold::Hold;
 
 /// Whether there is anything to wait for or to do. Of several outcomes, the greatest counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -100,16 +101,19 @@ pub enum Phase {
 
 /// `etcd` are the conditions of the EtcdCluster that the object is or uses; `None` if that cannot be read.
 fn phase(
-    metadata: &ObjectMeta,
+    object: &impl Resource,
     observed_generation: Option<i64>,
     conditions: &[Condition],
     etcd: Option<&[Condition]>,
 ) -> Phase {
+    let metadata = object.meta();
     let etcd_health = etcd.and_then(|etcd| Reason::of(find(etcd, ETCD_HEALTHY)?));
     // A cluster that takes no writes is more urgent than a change that does not arrive.
     let stops_writes = etcd_health.is_some_and(Reason::stops_writes);
     match etcd_health {
         _ if metadata.deletion_timestamp.is_some() => Phase::Deleting,
+        // The status may be from before the move: a cluster that manages itself may have lost its operator with its quorum.
+        _ if Hold::of_move(object).is_some() => Phase::Paused,
         _ if conditions.is_empty() || observed_generation < metadata.generation => Phase::Unseen,
         _ if is_true(conditions, STALLED) && !stops_writes => Phase::Stalled,
         _ if is_true(conditions, PAUSED) => Phase::Paused,
@@ -239,6 +243,7 @@ fn general<K: Resource<DynamicType = ()>>(
     members: &[MemberStatus],
 ) -> Summary {
     let (namespace, name) = (object.namespace().unwrap_or_default(), object.name_any());
+    let elsewhere = |act: &str| phase.says("not managed by this seed", "nothing", act);
     match phase {
         Phase::Ready => phase.says("ready", "nothing", "none"),
         Phase::Stalled => stalled(conditions),
@@ -253,11 +258,12 @@ fn general<K: Resource<DynamicType = ()>>(
             );
             phase.says(is, "the operator reconciles it", &act)
         }
+        Phase::Paused if let Some(hold) = Hold::of_move(object) => elsewhere(&hold.message()),
         Phase::Paused
             if let Some(held) = find(conditions, PAUSED)
                 && matches!(Reason::of(held), Some(Reason::Moved | Reason::Moving)) =>
         {
-            phase.says("not managed by this seed", "nothing", &held.message)
+            elsewhere(&held.message)
         }
         Phase::Paused => {
             let act = format!(

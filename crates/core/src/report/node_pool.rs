@@ -7,7 +7,7 @@ use crate::crd::{NodePool, NodePoolStatus, RolloutPhase};
 /// The health of the workers, what happens next and what a person has to do.
 pub fn summary(pool: &NodePool, status: &NodePoolStatus) -> Summary {
     let (observed, conditions) = (status.observed_generation, &status.conditions[..]);
-    let phase = phase(&pool.metadata, observed, conditions, Some(&[]));
+    let phase = phase(pool, observed, conditions, Some(&[]));
     let health = match find(conditions, NODES_READY) {
         None => "nothing is known yet",
         Some(ready) if ready.status == "True" => "every worker is Ready",
