@@ -272,7 +272,7 @@ impl Seed {
             };
             let silent = || {
                 format!(
-                    "no operator confirms the hold; see that one runs, watches this namespace, and has the release of this command{or_else}"
+                    "no operator confirms the hold; see that one runs on a Ready Node, watches this namespace, and has the release of this command{or_else}"
                 )
             };
             let said = conditions(object);
