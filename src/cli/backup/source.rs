@@ -22,7 +22,8 @@ pub(in crate::cli) struct StoreArgs {
     #[arg(short, long = "file", value_name = "FILE")]
     pub files: Vec<PathBuf>,
 
-    /// Read the backups in this directory, without a seed: a download, or NAMESPACE/NAME on the operator's volume.
+    /// Read the backups in this directory, without a seed: a download that was made without --identity, or NAMESPACE/NAME on
+    /// the operator's volume.
     #[arg(long, value_name = "DIRECTORY", conflicts_with = "files")]
     directory: Option<PathBuf>,
 }
