@@ -268,15 +268,7 @@ pub fn summary(view: &View) -> Summary {
             let next = "certificates are issued and machine configs published, within seconds";
             phase.says("being prepared", next, "none")
         }
-        Phase::AwaitingMachines => {
-            let unbooted = joined(view.unbooted());
-            let act = unbooted.map(|names| format!("boot {names} from their Secrets, see below"));
-            let next = match is_restored(view.etcd_cluster()) {
-                true => "the restored machine starts its API server, then the others join one at a time",
-                false => "etcd and the API servers start as machines boot, in any order",
-            };
-            phase.says("waiting for its machines", next, or_none(&act))
-        }
+        Phase::AwaitingMachines => awaiting_machines(view),
         Phase::Starting => phase.says(
             "starting",
             "etcd, API servers and Nodes come up by themselves",
@@ -381,6 +373,16 @@ fn degraded(view: &View, general: Summary) -> Summary {
         Some(act) => Phase::Degraded.says(is, next, act),
         None => Phase::Degraded.says(is, &general.next, &general.act),
     }
+}
+
+fn awaiting_machines(view: &View) -> Summary {
+    let unbooted = joined(view.unbooted());
+    let act = unbooted.map(|names| format!("boot {names} from their Secrets, see below"));
+    let next = match is_restored(view.etcd_cluster()) {
+        true => "the restored machine starts its API server, then the others join one at a time",
+        false => "etcd and the API servers start as machines boot, in any order",
+    };
+    Phase::AwaitingMachines.says("waiting for its machines", next, or_none(&act))
 }
 
 /// A change is on its way to the machines, or etcd's members change.
