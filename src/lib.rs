@@ -52,6 +52,7 @@ pub mod own_image;
 pub mod runtime;
 #[cfg(test)]
 mod tests;
+#[cfg(target_os = "linux")]
 mod virtual_ip;
 pub mod workload;
 

@@ -10,33 +10,35 @@ use crate::virtual_ip;
 /// kube's client would log each answer of a pod that is not ready as an error, twice a second in every restart.
 const LOG_FILTER: &str = "info,kube_client::client::builder=off";
 
-/// Serves the operator's requests until a signal comes.
-pub(super) fn agent(settings: &Settings) -> Result<(), Box<dyn Error>> {
-    super::choose_crypto();
-    telemetry::init(LogFormat::Text, LOG_FILTER)?;
-    executor()?.block_on(async {
-        let shutdown = shutdown::on_signal()?;
-        Ok(agent::run(settings, shutdown).await?)
-    })
+#[derive(clap::Subcommand)]
+pub(super) enum Command {
+    /// Run the agent of a machine, as its static pod does.
+    #[command(hide = true)]
+    Agent(Settings),
+    /// Restart the kubelet for a change that the agent has recorded, as systemd does.
+    #[command(hide = true)]
+    RestartKubelet(Settings),
+    /// Carry out the task of a restore that the agent has recorded, as systemd does.
+    #[command(hide = true)]
+    RestoreEtcd(Settings),
+    /// Compete for the virtual IP and forward its connections, as systemd does.
+    #[command(hide = true)]
+    VirtualIp(virtual_ip::Machine),
 }
 
-/// Makes the change that the agent has recorded.
-pub(super) fn restart_kubelet(settings: &Settings) -> Result<(), Box<dyn Error>> {
+pub(super) fn run(command: &Command) -> Result<(), Box<dyn Error>> {
     super::choose_crypto();
     telemetry::init(LogFormat::Text, LOG_FILTER)?;
-    executor()?.block_on(agent::restart_kubelet(settings));
-    Ok(())
-}
-
-/// Carries out the task of a restore that the agent has recorded.
-pub(super) fn restore_etcd(settings: &Settings) -> Result<(), Box<dyn Error>> {
-    telemetry::init(LogFormat::Text, LOG_FILTER)?;
-    Ok(agent::restore_etcd(settings)?)
-}
-
-/// Competes for the shared address until a signal comes.
-pub(super) fn virtual_ip(machine: &virtual_ip::Machine) -> Result<(), Box<dyn Error>> {
-    super::choose_crypto();
-    telemetry::init(LogFormat::Text, LOG_FILTER)?;
-    executor()?.block_on(async { Ok(virtual_ip::run(machine, shutdown::on_signal()?).await?) })
+    match command {
+        Command::Agent(settings) => {
+            executor()?.block_on(async { Ok(agent::run(settings, shutdown::on_signal()?).await?) })
+        }
+        Command::RestartKubelet(settings) => {
+            executor()?.block_on(agent::restart_kubelet(settings));
+            Ok(())
+        }
+        Command::RestoreEtcd(settings) => Ok(agent::restore_etcd(settings)?),
+        Command::VirtualIp(machine) => executor()?
+            .block_on(async { Ok(virtual_ip::run(machine, shutdown::on_signal()?).await?) }),
+    }
 }

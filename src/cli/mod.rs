@@ -17,6 +17,7 @@ use crate::runtime::settings::Settings;
 
 #[doc(hidden)]
 pub mod adopt;
+#[cfg(target_os = "linux")]
 mod agent;
 mod backup;
 mod certs;
@@ -90,18 +91,9 @@ enum Command {
     Crds,
     /// Run the operator with the current kubeconfig, or as a pod.
     Operator(Box<Settings>),
-    /// Run the agent of a machine, as its static pod does.
-    #[command(hide = true)]
-    Agent(crate::agent::Settings),
-    /// Restart the kubelet for a change that the agent has recorded, as systemd does.
-    #[command(hide = true)]
-    RestartKubelet(crate::agent::Settings),
-    /// Carry out the task of a restore that the agent has recorded, as systemd does.
-    #[command(hide = true)]
-    RestoreEtcd(crate::agent::Settings),
-    /// Compete for the virtual IP and forward its connections, as systemd does.
-    #[command(hide = true)]
-    VirtualIp(crate::virtual_ip::Machine),
+    #[cfg(target_os = "linux")]
+    #[command(flatten)]
+    OnMachine(agent::Command),
 }
 
 impl Command {
@@ -193,10 +185,8 @@ fn carry_out(command: Command) -> Result<ExitCode, Box<dyn Error>> {
         Command::Operator(settings) => {
             block_on(async { Ok(crate::operator::run(*settings).await?) })?;
         }
-        Command::Agent(settings) => agent::agent(&settings)?,
-        Command::RestartKubelet(settings) => agent::restart_kubelet(&settings)?,
-        Command::RestoreEtcd(settings) => agent::restore_etcd(&settings)?,
-        Command::VirtualIp(machine) => agent::virtual_ip(&machine)?,
+        #[cfg(target_os = "linux")]
+        Command::OnMachine(command) => agent::run(&command)?,
         Command::Crds => crds::print()?,
         Command::Completion(args) => completion::completion(&args, Cli::command(), out)?,
         Command::Dashboard(args) => block_on(dashboard::dashboard(args, out))?,

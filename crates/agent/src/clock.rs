@@ -32,7 +32,11 @@ struct Manual {
 /// Time since boot, including time spent suspended: a leader that was suspended with its machine
 /// finds its term over when it resumes. (`Instant` does not count that time.)
 fn since_boot() -> Duration {
+    #[cfg(target_os = "linux")]
     let now = clock_gettime(ClockId::Boottime);
+    // On macOS, this one counts sleep.
+    #[cfg(not(target_os = "linux"))]
+    let now = clock_gettime(ClockId::Monotonic);
     let seconds = u64::try_from(now.tv_sec).unwrap_or(0);
     Duration::new(seconds, u32::try_from(now.tv_nsec).unwrap_or(0))
 }

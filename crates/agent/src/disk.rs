@@ -281,6 +281,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "needs root"]
     fn a_file_that_is_replaced_keeps_its_selinux_label() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("kubelet");

@@ -15,7 +15,7 @@ use crate::machine::{MachineSpec, NodeFile, Wanted};
 use crate::pki::issue::issue_ca;
 use crate::pki::{Ca, KeyPair};
 use crate::scan;
-use crate::tests::{fast_folder, settings};
+use crate::server::tests::{fast_folder, settings};
 use seedbed_core::crd::KeyAlgorithm;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
@@ -136,13 +136,11 @@ fn a_new_file_comes_with_its_folder() {
 
 /// Etcd may run as another user, and has to read its new key.
 #[test]
+#[ignore = "needs root"]
 fn a_file_stays_with_its_owner() {
     let machine = Machine::new(&pair(5));
     let key = machine.path("apiserver.key");
-    // Only root can change owners.
-    if chown(&key, Some(7), Some(7)).is_err() {
-        return;
-    }
+    chown(&key, Some(7), Some(7)).unwrap();
     machine.make(&machine.change(&pair(1))).unwrap();
     let owner = |name: &str| {
         let found = fs::metadata(machine.path(name)).unwrap();

@@ -28,7 +28,7 @@ use crate::machine::{FileContent, MachineReport, MachineSpec, NodeFile, WantedFi
 use crate::pki::Ca;
 use crate::pki::issue::issue_ca;
 use crate::scan;
-use crate::tests::{fast_folder, settings};
+use crate::server::tests::{fast_folder, settings};
 use seedbed_core::crd::KeyAlgorithm;
 
 const PKI: &str = "/etc/kubernetes/pki";

@@ -8,7 +8,7 @@ use tempfile::TempDir;
 use super::data::Data;
 use super::*;
 use crate::machine::ETCD_GUARD;
-use crate::tests::{fast_folder, settings};
+use crate::server::tests::{fast_folder, settings};
 
 fn staging() -> Staging {
     Staging {

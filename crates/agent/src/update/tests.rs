@@ -12,7 +12,7 @@ use crate::machine::{MachineSpec, NodeFile};
 use crate::pki::fixture;
 use crate::pki::issue::issue_control_plane;
 use crate::scan;
-use crate::tests::{fast_folder, settings};
+use crate::server::tests::{fast_folder, settings};
 use seedbed_core::manifests::machine_files;
 
 const FIRST: &str = "registry.example.net/seedbed:1";

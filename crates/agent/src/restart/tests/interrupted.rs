@@ -16,7 +16,7 @@ use crate::disk::machine::{Trouble, are_settled, comes_after, cut_power, dies_af
 use crate::machine::{Change, KUBELET_CONFIG, KubeletChange, MachineSpec, NodeFile, RestartStep};
 use crate::program::{self, KUBELET};
 use crate::restart::{begin, next, note};
-use crate::tests::{fast_folder, settings};
+use crate::server::tests::{fast_folder, settings};
 use crate::{Settings, scan};
 
 const ADMIN: &str = "/etc/kubernetes/admin.conf";

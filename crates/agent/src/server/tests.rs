@@ -26,6 +26,7 @@ use tower::ServiceExt;
 
 use super::*;
 use crate::domain::{InitialCluster, NodeName};
+use crate::program;
 use crate::pki::inventory::{OperatorIdentity, operator_client};
 use crate::pki::issue::{issue_control_plane, issue_leaf};
 use crate::pki::{Authority, Ca, CertSpec, ClusterPki, KeyPair, MachinePki, fixture};
@@ -36,7 +37,7 @@ const HOUR: Duration = Duration::from_secs(3600);
 const WORD: &str = "hunter2";
 
 /// A temporary folder, in memory if possible, where a sync takes no time.
-pub(super) fn fast_folder() -> TempDir {
+pub(crate) fn fast_folder() -> TempDir {
     let memory = Path::new("/dev/shm");
     let folder = match memory.is_dir() {
         true => tempfile::tempdir_in(memory),
@@ -45,7 +46,7 @@ pub(super) fn fast_folder() -> TempDir {
     folder.unwrap()
 }
 
-pub(super) fn settings(folder: &TempDir, listen: SocketAddr) -> Settings {
+pub(crate) fn settings(folder: &TempDir, listen: SocketAddr) -> Settings {
     Settings {
         machine: "cp-1".to_owned(),
         listen,
