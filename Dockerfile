@@ -1,9 +1,9 @@
 # The toolchain is that of rust-toolchain.toml; a test compares the two.
 FROM rust:1.95.0-slim-bookworm AS build
-# The etcd client is generated from protobuf files; the C compiler and CMake build aws-lc.
+# The etcd client is generated from protobuf files; musl's compiler builds the libraries that are written in C.
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends \
-        ca-certificates cmake g++ libprotobuf-dev make protobuf-compiler \
+        ca-certificates libprotobuf-dev make musl-tools protobuf-compiler \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /seedbed
 COPY Cargo.toml Cargo.lock rust-toolchain.toml ./
@@ -16,8 +16,7 @@ COPY tests/testbed/Cargo.toml tests/testbed/Cargo.toml
 COPY tests/testbed/program/Cargo.toml tests/testbed/program/Cargo.toml
 RUN build/release.sh /out
 
-# The program, the public CAs and the C library of the build stage, whose resolver handles search
-# domains, nsswitch and TCP fallback as every other pod's does.
+# The static program and the public CAs.
 FROM scratch
 COPY --from=build /out/ /
 USER 65532:65532

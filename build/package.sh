@@ -57,7 +57,9 @@ helm package "$work/chart" --destination "$out" >/dev/null
     cargo tree --locked --package seedbed --edges normal,no-proc-macro --prefix none --format '{p}' |
         awk '$1 != "seedbed" { print "cargo", $1, substr($2, 2) }'
     # shellcheck disable=SC2016 # dpkg-query expands them.
-    dpkg-query --show --showformat 'deb/debian ${Package} ${Version}\n' ca-certificates libc6 libgcc-s1
+    dpkg-query --show --showformat 'deb/debian ${Package} ${Version}\n' ca-certificates
+    # Rust brings the musl that is linked in.
+    rustc --version | awk '{ print "generic rust", $2 }'
 } | sort -u | jq --raw-input --null-input --arg version "$version" '{
     bomFormat: "CycloneDX", specVersion: "1.5", version: 1,
     metadata: {component: {type: "application", name: "seedbed", version: $version}},

@@ -1,10 +1,8 @@
 #!/usr/bin/env bash
-# Builds the release. Used by the Dockerfile and `make build`.
+# Builds the program that a release publishes. Used by the Dockerfile and `make dist`.
 # Usage: build/release.sh [FOLDER]   (FOLDER: where to create the root filesystem of the image)
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-build/optimized.sh --bin seedbed
-binary=${CARGO_TARGET_DIR:-target}/release/seedbed
-build/check-glibc.sh "$binary"
-[ $# -eq 0 ] || build/image-root.sh "$binary" "$1"
+PROFILE=published build/optimized.sh seedbed seedbed
+[ $# -eq 0 ] || build/image-root.sh "${CARGO_TARGET_DIR:-target}/release/seedbed" "$1"

@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 target=${CARGO_TARGET_DIR:-target}
 
-tests/testbed/prerequisites.sh
-build/optimized.sh --bin seedbed
-build/optimized.sh --package seedbed-demo
+tests/testbed/prerequisites.sh musl-gcc=musl-tools
+build/optimized.sh seedbed seedbed
+build/optimized.sh seedbed-demo testbed
 exec "$target/release/testbed" bench "$@"

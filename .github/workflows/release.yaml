@@ -8,7 +8,6 @@ permissions:
 jobs:
   build:
     runs-on: ubuntu-24.04
-    # Debian 12, so that the program starts on machines with glibc 2.34.
     container: rust:1.95.0-bookworm
     steps:
       - uses: actions/checkout@v4
@@ -20,7 +19,7 @@ jobs:
           : "${REGISTRY:?set this variable of the repository, such as registry.example.net/team}"
           grep -qxF "version: ${GITHUB_REF_NAME#v}" charts/seedbed/Chart.yaml ||
             { echo "Chart.yaml has another version than tag $GITHUB_REF_NAME; set it, and tag again"; exit 1; }
-      - run: apt-get update && apt-get install --yes --no-install-recommends cmake jq libprotobuf-dev protobuf-compiler umoci
+      - run: apt-get update && apt-get install --yes --no-install-recommends jq libprotobuf-dev musl-tools protobuf-compiler umoci
       - run: make dist IMAGE="$REGISTRY/seedbed"
         env:
           REGISTRY: ${{ vars.REGISTRY }}

@@ -4,6 +4,10 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
+use object::LittleEndian;
+use object::elf::{EM_AARCH64, EM_X86_64, FileHeader64, VER_FLG_WEAK};
+use object::read::elf::FileHeader;
+
 use super::facts::Facts;
 use crate::domain::{sha256_hex, show};
 
@@ -18,6 +22,8 @@ pub(crate) struct Program {
     pub(super) sha256: String,
     /// As `uname -m` says it.
     pub(super) architecture: &'static str,
+    /// The oldest glibc that it starts with. `None`: it is static, as `make build` links it.
+    pub(super) glibc: Option<(u32, u32)>,
     /// With a tag that differs between builds, so that agents follow each.
     pub image: String,
 }
@@ -31,16 +37,11 @@ impl Program {
         let mut bytes = Vec::new();
         let read = File::open(&path).and_then(|file| file.take(MOST_BYTES).read_to_end(&mut bytes));
         read.map_err(|error| format!("--binary {} cannot be read: {error}", path.display()))?;
-        // `e_machine` of an ELF header.
-        let architecture = match bytes.get(18..20).filter(|_| bytes.starts_with(b"\x7fELF")) {
-            Some([0x3e, 0]) => "x86_64",
-            Some([0xb7, 0]) => "aarch64",
-            _ => {
-                return Err(format!(
-                    "{} is no Linux program for amd64 or arm64; give Seedbed's binary for the machines with --binary",
-                    path.display()
-                ));
-            }
+        let Some((architecture, glibc)) = needs(&bytes) else {
+            return Err(format!(
+                "{} is no Linux program for amd64 or arm64; give Seedbed's binary for the machines with --binary",
+                path.display()
+            ));
         };
         let sha256 = sha256_hex(&bytes);
         Ok(Self {
@@ -48,6 +49,7 @@ impl Program {
             bytes,
             sha256,
             architecture,
+            glibc,
         })
     }
 
@@ -62,10 +64,89 @@ impl Program {
             )
         } else if !(facts.has("program", "ctr") || gets_ctr) {
             "has no ctr to import Seedbed's image; use containerd, or set agent.image to an image in a registry".to_owned()
-        } else if facts.release("glibc") < Some((2, 34)) {
-            "has no glibc 2.34, which Seedbed's binary needs; use Debian 12, Ubuntu 22.04, RHEL 9 or later".to_owned()
+        } else if let Some((major, minor)) = self.glibc
+            && facts.release("glibc") < self.glibc
+        {
+            format!(
+                "has glibc {}, and the binary needs {major}.{minor}; build a static one with make build",
+                show(facts.one("glibc").unwrap_or_default())
+            )
         } else {
             return None;
         })
+    }
+}
+
+/// The architecture of an ELF file, and the newest release of glibc that it has symbols of. `None`: no machine could run it.
+fn needs(file: &[u8]) -> Option<(&'static str, Option<(u32, u32)>)> {
+    let header = FileHeader64::<LittleEndian>::parse(file).ok()?;
+    let order = header.endian().ok()?;
+    let architecture = match header.e_machine(order) {
+        EM_X86_64 => "x86_64",
+        EM_AARCH64 => "aarch64",
+        _ => return None,
+    };
+    let sections = header.sections(order, file).ok()?;
+    let mut glibc = None;
+    if let Some((mut libraries, names)) = sections.gnu_verneed(order, file).ok()? {
+        let names = sections.strings(order, file, names).ok()?;
+        while let Some((_, mut versions)) = libraries.next().ok()? {
+            while let Some(version) = versions.next().ok()? {
+                if version.vna_flags.get(order) & VER_FLG_WEAK == 0 {
+                    glibc = glibc.max(glibc_release(version.name(order, names).ok()?));
+                }
+            }
+        }
+    }
+    Some((architecture, glibc))
+}
+
+/// The release that has introduced a version of symbols, such as `GLIBC_2.39`.
+fn glibc_release(version: &[u8]) -> Option<(u32, u32)> {
+    match str::from_utf8(version).ok()?.strip_prefix("GLIBC_")? {
+        "ABI_DT_RELR" => Some((2, 36)),
+        numbers => {
+            let mut numbers = numbers.split('.');
+            Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+
+    /// The program is linked to a library that has this version, so that the C library of this computer plays no part.
+    fn linked_to(version: &str) -> Program {
+        let link = r#"echo "$0 { global: f; };" >versions
+            echo 'void f(void) {}' | cc -nostdlib -shared -fPIC -Wl,--version-script=versions -o libf.so -xc -
+            echo 'void f(void); void _start(void) { f(); }' | cc -nostdlib -o program -xc - -L. -lf"#;
+        let folder = tempfile::tempdir().unwrap();
+        let mut shell = Command::new("sh");
+        shell.args(["-ec", link, version]).current_dir(&folder);
+        assert!(shell.status().unwrap().success());
+        Program::read(Some(&folder.path().join("program"))).unwrap()
+    }
+
+    #[test]
+    fn a_machine_needs_the_glibc_that_the_binary_was_linked_to() {
+        for (version, machine, is_fit) in [
+            ("GLIBC_2.2.5", "2.34", true),
+            ("GLIBC_2.4", "2.34", true),
+            ("GLIBC_2.39", "2.39", true),
+            ("GLIBC_2.39", "2.36", false),
+            ("GLIBC_2.100", "2.41", false),
+            ("GLIBC_ABI_DT_RELR", "2.35", false),
+            ("GLIBC_2.34", "", false),
+            ("OTHER_9.9", "", true),
+        ] {
+            let program = linked_to(version);
+            let architecture = program.architecture;
+            let facts = format!("@architecture {architecture}\n@program ctr\n@glibc {machine}");
+            let unfit = program.unfit_for(&Facts::parse(facts.lines()), false);
+            assert_eq!(unfit.is_none(), is_fit, "{version} on {machine}: {unfit:?}");
+        }
     }
 }

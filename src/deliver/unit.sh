@@ -7,12 +7,12 @@ exec >>$folder/log 2>&1
 root=/var/lib/seedbed/programs/image
 trap 'test -e $folder/done || : >$folder/failed; rm -rf $folder/scripts "${root%/*}"' EXIT
 
-# The files of the Dockerfile's image, with this machine's C library and CAs.
+# The files of the Dockerfile's image, with this machine's CAs, and its C library unless the binary is static.
 import_image() {
     echo "seedbed: importing $2"
     files=$root/files
     install -D -m 755 "$1" "$files/usr/local/bin/seedbed"
-    ldd "$files/usr/local/bin/seedbed" | grep -o '/[^ :]*' | grep -v "^$root" | while read -r library; do
+    ldd "$files/usr/local/bin/seedbed" 2>/dev/null | grep -o '/[^ :]*' | grep -v "^$root" | while read -r library; do
         install -D -m 755 "$library" "$files$library"
     done
     for cas in /etc/pki/tls/certs/ca-bundle.crt /etc/ssl/certs/ca-certificates.crt; do

@@ -48,7 +48,7 @@ fn the_program_runs_in_its_image_and_resolves_names() {
     runs_in(&out);
 }
 
-fn make_root(program: &Path, out: &Path) {
+pub fn make_root(program: &Path, out: &Path) {
     if out.exists() {
         std::fs::remove_dir_all(out).unwrap();
     }
@@ -141,37 +141,6 @@ fn answer_dns(socket: &UdpSocket) {
         }
         let _ = socket.send_to(&answer, from);
     }
-}
-
-/// Each program is linked to a library that has the version, so that the C library of this computer plays no part.
-#[test]
-fn a_program_that_needs_more_than_glibc_2_34_fails_the_build() {
-    let link = r#"echo "$0 { global: f; };" >versions
-        echo 'void f(void) {}' | cc -nostdlib -shared -fPIC -Wl,--version-script=versions -o libf.so -xc -
-        echo 'void f(void); void _start(void) { f(); }' | cc -nostdlib -o program -xc - -L. -lf"#;
-    let check = |program: &Path| {
-        let mut script = Command::new(root().join("build/check-glibc.sh"));
-        script.arg(program).output().unwrap()
-    };
-    for (version, passes) in [
-        ("GLIBC_2.2.5", true),
-        ("GLIBC_2.4", true),
-        ("GLIBC_2.34", true),
-        ("GLIBC_2.35", false),
-        ("GLIBC_2.100", false),
-        ("GLIBC_3.0", false),
-        ("GLIBC_ABI_DT_RELR", false),
-    ] {
-        let folder = tempfile::tempdir().unwrap();
-        let mut shell = Command::new("sh");
-        shell.args(["-ec", link, version]).current_dir(&folder);
-        assert!(shell.status().unwrap().success());
-        let checked = check(&folder.path().join("program"));
-        let said = String::from_utf8_lossy(&checked.stderr);
-        assert_eq!(checked.status.success(), passes, "{version}: {said}");
-        assert_eq!(said.contains(version), !passes, "{said}");
-    }
-    assert!(!check(&root().join("Dockerfile")).status.success());
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The release build, for `make soak`: it compiles everything again with link-time optimization, which takes a quarter of an
+//! The program that a release publishes. Everything is compiled again with link-time optimization, which takes a quarter of an
 //! hour.
 
 mod published;

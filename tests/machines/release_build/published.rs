@@ -87,7 +87,7 @@ fn the_files_of_a_release_publish_a_control_plane() -> Result<()> {
     ensure!(cli.trim().ends_with(VERSION), "{cli}");
 
     let listed = shell(folder, "jq --raw-output '.components[].purl' *.cdx.json")?;
-    for wanted in ["cargo/kube@", "cargo/aws-lc-sys@", "deb/debian/libc6@"] {
+    for wanted in ["cargo/kube@", "cargo/aws-lc-sys@", "generic/rust@"] {
         ensure!(listed.contains(&format!("pkg:{wanted}")), "{listed}");
     }
     ensure!(!listed.contains("/proptest@"), "only tests use it");
