@@ -33,6 +33,10 @@ pub(super) const ETCD_USER: &str = "etcd:etcd";
 /// changes a file's owner after its mode.
 pub(super) const SPECIAL_BITS: u32 = 0o7000;
 
+/// kube-proxy exits unless this module is loaded. It has a file of its own, because one more line in `kubernetes.conf` would
+/// make every running machine outdated.
+const LOAD_CONNTRACK: &str = "echo nf_conntrack >/etc/modules-load.d/seedbed.conf";
+
 /// Commands by the stage at which cloud-init runs them.
 pub(super) struct Boot {
     /// `bootcmd`: before files are written, on every boot.
@@ -114,7 +118,10 @@ pub(super) fn optional(contents: &Contents) -> Vec<Command> {
             "find /etc/kubernetes /var/lib/kubelet -maxdepth 3 -type f -exec sha256sum {{}} + >{FIRST_BOOT_SUMS} || true"
         ))
     });
-    drop_in.into_iter().chain(sums).collect()
+    let mut services = contents.machine.services.iter();
+    let loads_modules = services.any(|service| service == "systemd-modules-load");
+    let modules = loads_modules.then(|| line(LOAD_CONNTRACK));
+    drop_in.into_iter().chain(modules).chain(sums).collect()
 }
 
 fn write_drop_in(text: &str) -> Command {

@@ -20,7 +20,7 @@ put() {
 set_hostname() {
     [ "$(uname -n)" != "$1" ] || return 0
     echo "$1" | put 644 root:root /etc/hostname
-    hostname "$1"
+    hostname "$1" || hostnamectl set-hostname "$1"
 }
 
 # main AGENT_MANIFEST [again]

@@ -20,8 +20,18 @@ struct Pinned {
 
 /// The static build: the other one needs a later glibc than RHEL 9 has.
 const CONTAINERD: Pinned = Pinned {
-    version: "2.2.7",
+    version: "2.3.4",
     template: "https://github.com/containerd/containerd/releases/download/v{version}/containerd-static-{version}-linux-{architecture}.tar.gz",
+    sha256: [
+        "1d0eccd52471ab75e8d4645b538f73dc635f905cd2be776366eb1036a0089595",
+        "ad21f456a69bca9c183a8bde892a7576d5d09ae88b3e376a47bde4a886037ab3",
+    ],
+};
+
+/// For a spec that names a mirror or checksums. They were chosen for this release, and would fail with another.
+const MIRRORED_CONTAINERD: Pinned = Pinned {
+    version: "2.2.7",
+    template: CONTAINERD.template,
     sha256: [
         "a1df5b5398fe9002c0217de7959bb5642e8deb5be965dcfef4c012ee90c09561",
         "5b1861b40bfdaa9078bb726eb192a8ec4c2667504b8e87c981189cfe2441bc9d",
@@ -61,8 +71,12 @@ pub(crate) fn installation(
     let lines = include_str!("install.sh").lines();
     let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
     let mut script = lines.fold(String::new(), |text, line| text + line.trim_start() + "\n");
+    let containerd = match &given.containerd {
+        Some(download) if *download != Download::default() => MIRRORED_CONTAINERD,
+        _ => CONTAINERD,
+    };
     for (function, field, given, pinned) in [
-        ("containerd", "containerd", &given.containerd, CONTAINERD),
+        ("containerd", "containerd", &given.containerd, containerd),
         ("runc", "runc", &given.runc, RUNC),
         ("cni_plugins", "cniPlugins", &given.cni_plugins, CNI_PLUGINS),
     ] {
