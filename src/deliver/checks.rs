@@ -70,6 +70,8 @@ const SKEW_SECONDS: i64 = 30;
 const MEMORY: u64 = 1700 << 10;
 /// Room for programs, images and etcd's first log, in KiB.
 const DISK: u64 = 2 << 20;
+/// By default, a kubelet evicts pods while less than this share of its disk is free.
+const EVICTION_PERCENT: u64 = 15;
 
 pub(super) fn stage(target: &Target, facts: &Facts) -> Stage {
     match (facts.one("identity"), facts.one("progress")) {
@@ -222,12 +224,23 @@ impl Machine<'_> {
             let text = format!("port {port} is in use; stop what `ss -ltnp sport = {port}` shows");
             self.fail(Check::Ports, text);
         }
-        if let Some(free) = facts.number::<u64>("disk").filter(|free| *free < DISK) {
-            let text = format!(
-                "has {} MiB free in /var/lib; make room for 2 GiB",
-                free >> 10
-            );
-            self.fail(Check::Disk, text);
+        let evicts = !needs.sets_eviction && !facts.is("sets-eviction");
+        for disk in facts.disks().take(3) {
+            let (reserve, why) = if evicts {
+                let why = ", because the kubelet evicts pods below 15% free";
+                (disk.size / 100 * EVICTION_PERCENT, why)
+            } else {
+                (0, "")
+            };
+            if disk.free < DISK + reserve {
+                let text = format!(
+                    "has {} MiB free in {}; make room for {} MiB{why}",
+                    disk.free >> 10,
+                    show(disk.mount_point),
+                    (DISK + reserve) >> 10
+                );
+                self.fail(Check::Disk, text);
+            }
         }
         let is_taken = !any_runs && !needs.joins && facts.is("virtual-ip-answers");
         if let Some(shared) = needs.virtual_ip.filter(|_| is_taken) {
@@ -262,12 +275,23 @@ impl Machine<'_> {
                         spec.kubelet.config";
             self.fail(Check::Cgroups, text);
         }
-        for module in facts.all("missing-module").take(2) {
+        for controller in facts.all("missing-controller").take(4) {
             let text = format!(
-                "its kernel lacks {}; install the kernel's extra modules",
+                "lacks the cgroup controller {}; enable it on the kernel's command line, as with cgroup_enable=memory, and reboot",
+                show(controller)
+            );
+            self.fail(Check::Cgroups, text);
+        }
+        for module in facts.all("missing-module").take(4) {
+            let text = format!(
+                "its kernel lacks {}; install the kernel's extra modules, or reboot if the kernel was just upgraded",
                 show(module)
             );
-            self.lacks(Check::Modules, text);
+            if module == "vxlan" && !self.target.uses_vxlan {
+                self.note(Some(Check::Modules), true, text + ". Flannel needs it");
+            } else {
+                self.lacks(Check::Modules, text);
+            }
         }
         let memory = facts
             .number::<u64>("memory")
@@ -282,19 +306,25 @@ impl Machine<'_> {
         let (facts, needs) = (self.facts, &self.target.needs);
         let has = |program: &&str| facts.has("program", program);
         let mut wanted = vec![&["ip"][..]];
-        if needs.joins && needs.ports.contains(&2380) {
-            // With which it asks the others whether its etcd member has started before.
+        // The guard of etcd's data asks the other members with it, and agents download kubelets.
+        if needs.ports.contains(&2380) || needs.downloads_kubelets {
             wanted.push(&["curl"]);
+        } else if needs.installs {
+            wanted.push(&["curl", "wget"]);
         }
         if needs.installs {
-            wanted.extend([&["curl", "wget"][..], &["tar"], &["gzip"]]);
+            wanted.extend([&["tar"][..], &["gzip"]]);
+        } else if self.target.own_image().is_some() {
+            wanted.push(&["tar"]);
         }
         for any in wanted.into_iter().filter(|any| !any.iter().any(has)) {
-            let package = if any == ["ip"] { "iproute2" } else { any[0] };
-            self.fail(
-                Check::Programs,
-                format!("lacks {}; install {package}", any[0]),
-            );
+            let program = any[0];
+            let (deb, rpm) = match program {
+                "ip" => ("iproute2", "iproute"),
+                same => (same, same),
+            };
+            let text = format!("lacks {program}; run apt-get install {deb}, or dnf install {rpm}");
+            self.fail(Check::Programs, text);
         }
         const INSTALL: &str = "install it, or set spec.machineConfig.installation: {}";
         match facts.release("containerd") {

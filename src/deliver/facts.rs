@@ -18,6 +18,13 @@ pub struct Facts {
     pub(super) skew: i64,
 }
 
+/// A file system that the kubelet or the runtime uses. Sizes are in KiB.
+pub(super) struct Disk<'a> {
+    pub free: u64,
+    pub size: u64,
+    pub mount_point: &'a str,
+}
+
 /// Asks a machine about itself, and about what a script `needs`.
 pub(super) async fn ask(session: &Session, needs: &Needs) -> Result<Facts, SshError> {
     let resolv_conf = needs.resolv_conf.as_deref().unwrap_or("/etc/resolv.conf");
@@ -89,6 +96,17 @@ impl Facts {
             // The address of a point-to-point link has no prefix.
             let alone = || address.parse::<IpAddr>().ok().map(IpNet::from);
             Some((address.parse().ok().or_else(alone)?, kind == "dynamic"))
+        })
+    }
+
+    pub(super) fn disks(&self) -> impl Iterator<Item = Disk<'_>> {
+        self.all("disk").filter_map(|text| {
+            let mut words = text.split(' ');
+            Some(Disk {
+                free: words.next()?.parse().ok()?,
+                size: words.next()?.parse().ok()?,
+                mount_point: words.next()?,
+            })
         })
     }
 

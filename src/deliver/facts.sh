@@ -12,10 +12,15 @@ fact architecture "$(uname -m)"
 fact machine-id "$(cat /etc/machine-id)"
 fact cpus "$(nproc)"
 fact memory "$(sed -n 's/^MemTotal: *\([0-9]*\).*/\1/p' /proc/meminfo)"
-fact disk "$(df -Pk /var/lib | awk 'NR == 2 { print $4 }')"
+df -Pk /var/lib /var/lib/kubelet /var/lib/containerd | awk 'NR > 1 && !seen[$6]++ { print $4, $2, $6 }' | each disk
+! grep -qs -e --eviction-hard /etc/default/kubelet /etc/sysconfig/kubelet || fact sets-eviction yes
 fact glibc "$(getconf GNU_LIBC_VERSION | cut -d' ' -f2)"
 [ ! -d /run/systemd/system ] || fact systemd yes
-[ -e /sys/fs/cgroup/cgroup.controllers ] || fact cgroup-v1 yes
+controllers=$(cat /sys/fs/cgroup/cgroup.controllers) || {
+    fact cgroup-v1 yes
+    controllers=$(awk '$4 == 1 { print $1 }' /proc/cgroups)
+}
+for controller in cpu cpuset memory pids; do echo "$controllers" | grep -qw $controller || fact missing-controller $controller; done
 sed 1d /proc/swaps | cut -d' ' -f1 | each swap
 ip -o address show scope global | awk '!/ deprecated| temporary/ { print $4, (/ dynamic/ ? "dynamic" : "static") }' | each address
 ip -o address show | awk '{ sub("/.*", "", $4); print $4 }' | each own
@@ -31,6 +36,7 @@ done
 # A module that is built into the kernel may have no folder in /sys/module.
 grep -qw overlay /proc/filesystems || modprobe -nq overlay || fact missing-module overlay
 [ -d /proc/sys/net/bridge ] || modprobe -nq br_netfilter || fact missing-module br_netfilter
+for module in nf_conntrack vxlan; do [ -d /sys/module/$module ] || modprobe -nq $module || fact missing-module $module; done
 ! systemctl is-active -q systemd-resolved || [ ! -e /run/systemd/resolve/resolv.conf ] || fact resolved yes
 if [ -e "$3" ]; then awk '$1 == "nameserver" { print $2 }' "$3" | each nameserver; else fact missing-resolv-conf yes; fi
 for folder in /etc/ca-certificates /etc/pki/ca-trust /etc/pki/tls/certs /usr/local/share/ca-certificates /usr/share/ca-certificates; do

@@ -4,7 +4,7 @@ use super::*;
 use crate::deliver::Host;
 use crate::machine_config::script::{Identity, Needs};
 
-const SERVER: &str = "@hostname cp-1\n@architecture x86_64\n@machine-id one\n@memory 4000000\n@disk 9000000\n@glibc 2.36\n\
+const SERVER: &str = "@hostname cp-1\n@architecture x86_64\n@machine-id one\n@memory 4000000\n@disk 9000000 20000000 /\n@glibc 2.99\n\
                       @systemd yes\n@address 10.0.0.11/24 static\n@own 10.0.0.11\n@program ip\n@program curl\n@program tar\n\
                       @program gzip\n@nameserver 10.0.0.1\n@port 0016";
 
@@ -17,6 +17,7 @@ fn target() -> Target {
             hostname: Some("CP-1".to_owned()),
         },
         joined: None,
+        uses_vxlan: true,
         script: String::new().into(),
         needs: Needs {
             identity: Identity {
@@ -65,7 +66,10 @@ fn each_fact_fails_its_own_check() {
         ("", "@cgroup-v1 yes", Check::Cgroups),
         ("", "@missing-module br_netfilter", Check::Modules),
         ("@memory", "@memory 900000", Check::Memory),
-        ("@disk", "@disk 1000", Check::Disk),
+        ("", "@missing-module vxlan", Check::Modules),
+        ("", "@missing-controller memory", Check::Cgroups),
+        ("@disk", "@disk 1000 2000 /", Check::Disk),
+        ("", "@disk 3000000 20000000 /var/lib/kubelet", Check::Disk),
         ("", "@port 192B", Check::Ports),
         ("@program curl", "", Check::Programs),
         ("", "@containerd 1.6.20~ds1", Check::Containerd),
@@ -86,6 +90,27 @@ fn each_fact_fails_its_own_check() {
     let leased = facts("@address", "@address 10.0.0.11/24 dynamic\n@firewall ufw");
     let warnings = [Check::Firewall, Check::Address].map(|check| (Some(check), true));
     assert_eq!(found(&target(), &leased), warnings);
+}
+
+#[test]
+fn etcd_and_the_download_of_kubelets_need_curl_and_the_installation_takes_wget() {
+    let with_wget = facts("@program curl", "@program wget");
+    assert_eq!(found(&target(), &with_wget), []);
+    let (mut founder, mut worker) = (target(), target());
+    founder.needs.ports.push(2380);
+    worker.needs.downloads_kubelets = true;
+    for target in [founder, worker] {
+        assert_eq!(found(&target, &with_wget), [(Some(Check::Programs), false)]);
+    }
+}
+
+#[test]
+fn other_thresholds_and_other_network_plugins_need_less() {
+    let mut target = target();
+    target.needs.sets_eviction = true;
+    target.uses_vxlan = false;
+    let facts = facts("@disk", "@disk 3000000 20000000 /\n@missing-module vxlan");
+    assert_eq!(found(&target, &facts), [(Some(Check::Modules), true)]);
 }
 
 #[test]

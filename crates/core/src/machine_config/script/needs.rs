@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::Contents;
-use crate::domain::{KubeVersion, sha256_hex};
+use crate::domain::{KubeVersion, KubeletSource, sha256_hex};
 use crate::machine::{
-    AGENT_MANIFEST, CONTAINERD_CONFIG, KUBELET_CONFIG, KUBELET_FLAGS, MachinePod, main_image,
-    pod_probe, virtual_ip,
+    AGENT_MANIFEST, CONTAINERD_CONFIG, KUBELET_CONFIG, KUBELET_FLAGS, KUBELET_SOURCE, MachinePod,
+    main_image, pod_probe, virtual_ip,
 };
 use crate::yaml;
 
@@ -38,6 +38,10 @@ pub struct Needs {
     pub version: Option<KubeVersion>,
     pub allows_swap: bool,
     pub allows_cgroup_v1: bool,
+    /// The kubelet has other thresholds of eviction than its defaults.
+    pub sets_eviction: bool,
+    /// The agent gets new kubelets from a web server.
+    pub downloads_kubelets: bool,
     /// `resolvConf` of the kubelet; `None`: its default.
     pub resolv_conf: Option<String>,
     pub agent_image: Option<String>,
@@ -84,6 +88,7 @@ impl Needs {
             Some(Identity { path, sha256 })
         });
         let shared = file(virtual_ip::SETTINGS).and_then(|text| serde_json::from_slice(text).ok());
+        let source = file(KUBELET_SOURCE).and_then(|text| serde_json::from_slice(text).ok());
         Self {
             identity: identity.unwrap_or_default(),
             ports,
@@ -95,6 +100,9 @@ impl Needs {
             version: contents.version,
             allows_swap: is_off("failSwapOn", "fail-swap-on"),
             allows_cgroup_v1: is_off("failCgroupV1", "fail-cgroupv1"),
+            sets_eviction: kubelet["evictionHard"].is_object()
+                || text(KUBELET_FLAGS).contains("--eviction-hard"),
+            downloads_kubelets: matches!(source, Some(KubeletSource::Url { .. })),
             resolv_conf: kubelet["resolvConf"].as_str().map(str::to_owned),
             agent_image: file(AGENT_MANIFEST).and_then(main_image),
             virtual_ip: shared.as_ref().map(virtual_ip::Settings::address),
