@@ -61,6 +61,10 @@ pub struct ControlPlaneStatus {
     #[schemars(length(max = 32))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub addons: Vec<AddonStatus>,
+    /// Pods of kube-proxy, the network plugin or CoreDNS that crash or cannot start, one for each of these.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8))]
+    pub failing_pods: Vec<FailingPod>,
     /// Name of the EtcdCluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
@@ -100,6 +104,28 @@ impl AsRef<[Condition]> for ControlPlaneStatus {
     fn as_ref(&self) -> &[Condition] {
         &self.conditions
     }
+}
+
+/// A pod of the workload cluster that crashes or cannot start.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct FailingPod {
+    /// Its namespace.
+    #[schemars(length(max = 253))]
+    pub namespace: String,
+    /// Its name.
+    #[schemars(length(max = 253))]
+    pub name: String,
+    /// Name of its Node.
+    #[schemars(length(max = 253))]
+    pub node: String,
+    /// The container that keeps crashing. Absent: it does not start at all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253))]
+    pub crashing_container: Option<String>,
+    /// What is wrong.
+    #[schemars(length(max = 1024))]
+    pub message: String,
 }
 
 /// Versions in the machine configs.

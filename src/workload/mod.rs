@@ -12,7 +12,7 @@
 //! Before static pods restart with other images, kubelets pull these (`prepull`). Between two machines, every API server has to
 //! accept writes (`writes`), and a controller manager and a scheduler have to lead (`leaders`).
 //!
-//! `addon_client` applies the manifests of users.
+//! `addon_client` applies the manifests of users, and `failing` finds system pods that do not run.
 //!
 //! This module never deletes an object that kubeadm would make, not even those of an addon that was disabled later. Nor does
 //! kubeadm. The operator never makes Secret `kubeadm-certs`, because machines get their keys by machine config, but a person
@@ -25,6 +25,7 @@ mod addon_client;
 mod apply;
 pub mod client;
 mod drain;
+mod failing;
 mod leaders;
 mod nodes;
 pub mod pages;
@@ -45,6 +46,7 @@ pub use client::{
 #[cfg(test)]
 pub use drain::pods_on;
 pub use drain::{Drained, cordon, drain, note, remove_node, undo_drain, vacate};
+pub(crate) use failing::{core_dns, failing_pods, failure};
 pub use leaders::lease_version;
 pub(crate) use leaders::virtual_ip;
 pub use nodes::{

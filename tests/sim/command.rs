@@ -27,7 +27,8 @@
 //! - `etcd on <m> stops`, until it gets another manifest; `starts`, `is corrupt`, `answers for another cluster`
 //! - `etcd of <cluster> lists a stranger`, `loses member <name>`, `has revision <n>`, `refuses changes`, `takes changes`,
 //!   `is restored from a snapshot`
-//! - `pod <namespace/name> runs on <node>`, `... runs on <node> and may not be evicted`, `pod <p> ends`
+//! - `pod <namespace/name> runs on <node>`, `... runs on <node> and may not be evicted`, `pod <p> ends`;
+//!   `kube-proxy crashes on <node>`
 //! - `kubelet asks for <node> with <token id>`, `node <n> of <control plane> is deleted`;
 //!   `... joins with <version>` by hand, or gets another version
 //! - `node <n> is locked out`: the certificate of its kubelet has expired

@@ -122,6 +122,30 @@ impl Workload {
         self.store.put(&pod_id(pod), object, now);
     }
 
+    /// Adds a pod of kube-proxy that keeps crashing, and has its DaemonSet count it.
+    pub fn crash_kube_proxy(&mut self, node: &str, now: Timestamp) {
+        let id = Id::new("DaemonSet", "kube-system", "kube-proxy");
+        let mut set = self.store.get(&id).unwrap().json();
+        set["status"] = json!({
+            "currentNumberScheduled": 3, "desiredNumberScheduled": 3, "numberMisscheduled": 0, "numberReady": 2,
+            "numberUnavailable": 1,
+        });
+        let container = json!({
+            "name": "kube-proxy", "image": "kube-proxy", "imageID": "", "ready": false, "restartCount": 5,
+            "state": {"waiting": {"reason": "CrashLoopBackOff"}},
+        });
+        let pod = json!({
+            "apiVersion": "v1",
+            "kind": "Pod",
+            "metadata": set["spec"]["template"]["metadata"],
+            "spec": {"nodeName": node, "containers": []},
+            "status": {"containerStatuses": [container]},
+        });
+        self.store.put(&id, set, now);
+        self.store
+            .put(&pod_id(&format!("kube-system/kube-proxy-{node}")), pod, now);
+    }
+
     pub fn end_pod(&mut self, pod: &str) {
         self.store.delete(&pod_id(pod));
     }

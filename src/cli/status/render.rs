@@ -93,6 +93,11 @@ fn control_plane(view: &View, report: &Report<'_>) -> Item {
         certificates(view),
         secrets(view, report),
     ]);
+    let failing = status.iter().flat_map(|status| &status.failing_pods);
+    below.extend(failing.map(|pod| {
+        let (name, node) = (&pod.name, &pod.node);
+        Item::leaf(format!("Pod {name} on {node} {}", pod.message))
+    }));
     below.extend(backups(view));
     below.extend(virtual_ip(view).into_iter().chain(kept(view)));
     Item { text, below }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::controllers::machine_secrets::plan::Revisions;
-use crate::crd::{AddonStatus, ControlPlane as ControlPlaneObject, VirtualIpStatus};
+use crate::crd::{AddonStatus, ControlPlane as ControlPlaneObject, FailingPod, VirtualIpStatus};
 use crate::domain::{KubeVersion, Machine, NodeName};
 use crate::machine::KnownRevisions;
 use crate::objects::names;
@@ -47,6 +47,8 @@ pub struct Live {
     pub virtual_ip: Option<VirtualIpStatus>,
     /// The row of each addon.
     pub addons: Vec<AddonStatus>,
+    /// System pods that crash or cannot start.
+    pub failing_pods: Vec<FailingPod>,
     /// The operator runs in this cluster.
     pub is_self_hosted: bool,
     /// What went wrong in the workload cluster, for people.

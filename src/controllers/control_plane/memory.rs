@@ -44,6 +44,8 @@ pub struct Memory {
     pub leases: [Expiring<String>; 2],
     /// By the name of the addon.
     pub addons: Expiring<BTreeMap<String, AddonAttempt>>,
+    /// Set when no system pod was failing.
+    pub pods_ran: Expiring<()>,
     /// The copies of its keys.
     pub kept: kept::Memory,
     pub status: StatusChange,

@@ -173,6 +173,7 @@ fn of_the_machines(
     });
     status.machines = serving.chain(spare).collect();
     status.addons.clone_from(&live.addons);
+    status.failing_pods.clone_from(&live.failing_pods);
     status.virtual_ip.clone_from(&live.virtual_ip);
     status.self_hosted = live.is_self_hosted.then_some(true);
     if let Some(next) = &probed.rollout {

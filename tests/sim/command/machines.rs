@@ -182,6 +182,7 @@ fn workload(world: &mut World, words: &[&str]) -> Result<(), &'static str> {
             let budget = "the disruption budget db needs 1 healthy pods and has 1 currently";
             workload.run_pod(pod, node, Some(budget), now);
         }
+        ["kube-proxy", "crashes", "on", node] => workload.crash_kube_proxy(node, now),
         ["pod", pod, "ends"] => workload.end_pod(pod),
         ["kubelet", "asks", "for", node, "with", token] => {
             drop(workload.request_certificate(node, &world.log.token_id(token), now))

@@ -15,10 +15,10 @@ use crate::conditions::{
     STALLED, UP_TO_DATE, is_stalled_outside_rollout, is_true, true_reason,
 };
 use crate::crd::{
-    ControlPlane, ControlPlaneStatus, EtcdCluster, EtcdClusterStatus, MachineStatus, MemberStatus,
-    RolloutPhase, RolloutStep, RolloutStrategy,
+    ControlPlane, ControlPlaneStatus, EtcdCluster, EtcdClusterStatus, FailingPod, MachineStatus,
+    MemberStatus, RolloutPhase, RolloutStep, RolloutStrategy,
 };
-use crate::domain::{NodeName, parse_go_duration};
+use crate::domain::{NodeName, parse_go_duration, shell_word};
 use crate::objects::ledger::{has_booted, is_restored};
 use crate::objects::marks::RolloutWindow;
 use crate::pki::secret_names::{self, PkiSecret};
@@ -304,7 +304,10 @@ fn or_none(action: &Option<String>) -> &str {
 
 fn ready(view: &View, mut summary: Summary) -> Summary {
     let rollout = view.status().and_then(|status| status.rollout.as_ref());
-    let act = if is_false(view.conditions(), UP_TO_DATE) {
+    let failing = view.status().and_then(|status| status.failing_pods.first());
+    let act = if let Some(pod) = failing {
+        Some(look_at(pod))
+    } else if is_false(view.conditions(), UP_TO_DATE) {
         Some(match rollout.map(|rollout| rollout.phase) {
             None => "see below; machines keep what they have booted from".to_owned(),
             // No rollout brings what is missing, such as another kubelet.
@@ -314,15 +317,35 @@ fn ready(view: &View, mut summary: Summary) -> Summary {
     } else {
         let unready: Vec<&str> = view.names(|one| one.node_ready == Some(false)).collect();
         let verb = if unready.len() == 1 { "is" } else { "are" };
-        joined(unready).map(|unready| format!(
-            "install a network plugin (CNI) in the new cluster; if it has one, see why {unready} {verb} not Ready"
-        ))
+        let has_addons = view
+            .status()
+            .is_some_and(|status| !status.addons.is_empty());
+        joined(unready).map(|unready| {
+            if has_addons {
+                format!("see why {unready} {verb} not Ready, with kubectl describe node")
+            } else {
+                format!("install a network plugin (CNI) in the new cluster; if it has one, see why {unready} {verb} not Ready")
+            }
+        })
     };
     let actions: Vec<String> = renewal(view).into_iter().chain(act).collect();
     if !actions.is_empty() {
         summary.act = actions.join("; ");
     }
     summary
+}
+
+/// What to do about a system pod that fails. Others may have written the status, and people paste this into a shell.
+fn look_at(pod: &FailingPod) -> String {
+    let (namespace, name) = (shell_word(&pod.namespace), shell_word(&pod.name));
+    let command = match &pod.crashing_container {
+        Some(container) => format!("logs {name} -c {}", shell_word(container)),
+        None => format!("describe pod {name}"),
+    };
+    format!(
+        "pod {name} on {} {}; in that cluster, run kubectl -n {namespace} {command}",
+        pod.node, pod.message
+    )
 }
 
 /// What to do about certificates that expire soon. With agents, short-lived ones always do, and are renewed in time.
