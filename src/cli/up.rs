@@ -2,8 +2,10 @@
 //!
 //! No temporary cluster is needed. `founding` renders the machines from keys in a folder, as `seedbed render` does, and hands these
 //! to the operator as the copy from which it takes back a running cluster. `operator` installs it, `completion` sets up further
-//! machines, `cluster` reaches the API, and `state` is what stays on this computer. Each step looks first, so the command can be repeated.
+//! machines, `cluster` reaches the API, `causes` explains a long wait, and `state` is what stays on this computer. Each step looks
+//! first, so the command can be repeated.
 
+mod causes;
 pub(super) mod cluster;
 mod completion;
 mod founding;
@@ -17,6 +19,7 @@ use std::path::PathBuf;
 use clap::Args;
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
+use memchr::memmem;
 use seedbed_core::workload::addon;
 
 use self::cluster::{Cluster, Wait};
@@ -73,13 +76,16 @@ pub(super) async fn up(args: Up, out: &mut impl Write) -> Result<(), Box<dyn Err
             .unwrap_or_else(|| format!("{name}.seedbed").into()),
     )?;
     let (recipients, ssh) = (state::recipients(args.recipients)?, args.ssh.open()?);
-    let hosts = Inventory::of_control_plane(&manifest.control_planes[0]).hosts;
+    let mut hosts = Inventory::of_control_plane(&manifest.control_planes[0]).hosts;
+    let pools = manifest.node_pools.iter();
+    hosts.extend(pools.flat_map(|pool| Inventory::of_pool(pool, None).hosts));
 
     let (founding, access) = match state.access()? {
         Some(access) => (None, access),
         None => {
             let founding = Founding::new(&state, &manifest, &resolved)?;
-            founding.deliver(&ssh, &hosts, &args.options).await?;
+            let vxlan = uses_vxlan(&manifest);
+            founding.deliver(&ssh, &hosts, vxlan, &args.options).await?;
             let access = founding.access()?;
             (Some(founding), access)
         }
@@ -146,28 +152,35 @@ fn resolve(manifest: &Manifest, image: &str) -> Result<domain::ControlPlane, Box
     } else if object.spec.replicas == 1 && strategy == Some(RolloutStrategy::Reprovision) {
         "spec.rollout.strategy is Reprovision, which would take the only machine from under the operator; choose InPlace"
     } else {
-        check_addons(object, manifest)?;
+        check_addons(manifest)?;
         return Ok(resolved);
     };
     Err(wrong.into())
 }
 
-/// Finds the mistakes in addons that show without a cluster. Content that is not in the manifest may come later.
-fn check_addons(object: &ControlPlane, manifest: &Manifest) -> Result<(), String> {
-    for one in object.spec.addons.iter().flatten() {
-        let read = manifest.contents(
-            one.content_from
-                .iter()
-                .flat_map(source_references)
-                .collect(),
-        );
-        let content = match (&one.content, read.values().next()) {
-            (Some(text), _) => text.as_bytes(),
-            (None, Some(Content::Found(bytes))) => bytes,
-            (None, _) => continue,
-        };
-        let parsed = addon::objects(content);
-        parsed.map_err(|error| format!("spec.addons[{}] {error}", one.name))?;
+/// Finds the mistakes in addons that show without a cluster.
+fn check_addons(manifest: &Manifest) -> Result<(), String> {
+    for (name, content) in addons(manifest) {
+        addon::objects(&content).map_err(|error| format!("spec.addons[{name}] {error}"))?;
     }
     Ok(())
+}
+
+/// Whether an addon is Flannel with its usual backend.
+fn uses_vxlan(manifest: &Manifest) -> bool {
+    addons(manifest).any(|(_, content)| memmem::find(&content, br#""Type": "vxlan""#).is_some())
+}
+
+/// Name and content of each addon. Content that is not in the manifest may come later.
+fn addons(manifest: &Manifest) -> impl Iterator<Item = (&str, Vec<u8>)> {
+    let all = manifest.control_planes[0].spec.addons.iter().flatten();
+    all.filter_map(|addon| {
+        let references = addon.content_from.iter().flat_map(source_references);
+        let read = manifest.contents(references.collect());
+        match (&addon.content, read.values().next()) {
+            (Some(text), _) => Some((&*addon.name, text.clone().into_bytes())),
+            (None, Some(Content::Found(bytes))) => Some((&*addon.name, bytes.to_vec())),
+            (None, _) => None,
+        }
+    })
 }

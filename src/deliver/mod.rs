@@ -1,13 +1,15 @@
 //! Sets up machines that run already, over the user's own `ssh`. Only commands use this: the operator has no SSH.
 //!
 //! `facts` asks a machine without changing it, `checks` judges the answers, and `run` has systemd run the script of its machine
-//! config. `program` is the binary from which a machine makes Seedbed's image. What runs on machines is in the `.sh` files.
+//! config. `program` is the binary from which a machine makes Seedbed's image. `trouble` finds out why Kubernetes does
+//! not come up. What runs on machines is in the `.sh` files.
 
 mod checks;
 pub mod facts;
 mod program;
 mod run;
 mod ssh;
+pub(crate) mod trouble;
 
 use std::io::{self, Write};
 use std::net::IpAddr;
@@ -41,6 +43,8 @@ pub(crate) struct Target {
     pub host: Host,
     /// Name and namespace of its object as arguments, if the cluster takes it for a machine that has joined.
     pub joined: Option<String>,
+    /// The network plugin is known to need that kernel module.
+    pub uses_vxlan: bool,
     script: Zeroizing<String>,
     needs: Needs,
 }
@@ -53,6 +57,7 @@ impl Target {
         Some(Self {
             host,
             joined: None,
+            uses_vxlan: false,
             script,
             needs,
         })
@@ -190,6 +195,14 @@ pub(crate) async fn bring_image_if(
     let answers = ask(ssh, hosts.iter().map(|host| (host, &needs))).await?;
     let lacking = hosts.iter().zip(&answers);
     let lacking = lacking.filter(|(_, (_, it))| it.is(fact) && !it.has("image", &program.image));
+    let unfit = lacking.clone().filter_map(|(host, (_, facts))| {
+        let why = program.unfit_for(facts, false)?;
+        Some(format!("  {}: {why}", host.name))
+    });
+    let unfit: Vec<String> = unfit.collect();
+    if !unfit.is_empty() {
+        return Err(DeliverError::Checks(unfit.join("\n")));
+    }
     let all = lacking.map(|(host, (at, _))| run::run(at, &host.name, "", Some(program), false));
     gathered(join_all(all).await)
 }

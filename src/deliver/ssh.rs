@@ -102,13 +102,13 @@ impl Ssh {
         {
             return Err(SshError::Destination(show(destination)));
         }
-        let known = self.sessions.borrow().clone();
-        if let Some(session) = known.iter().find(|one| one.destination == destination) {
-            return Ok(session.clone());
+        if let Some(session) = self.connected(destination) {
+            return Ok(session);
         }
+        let number = self.sessions.borrow().len();
         let session = Session {
             config: self.config.clone(),
-            socket: self.sockets.path().join(known.len().to_string()),
+            socket: self.sockets.path().join(number.to_string()),
             destination: destination.to_owned(),
         };
         let mut ssh = Command::from(session.command(&[]));
@@ -118,6 +118,13 @@ impl Ssh {
         }
         self.sessions.borrow_mut().push(session.clone());
         Ok(session)
+    }
+
+    /// The connection to a machine, if there is one.
+    pub(crate) fn connected(&self, destination: &str) -> Option<Session> {
+        let sessions = self.sessions.borrow();
+        let mut sessions = sessions.iter();
+        sessions.find(|one| one.destination == destination).cloned()
     }
 }
 

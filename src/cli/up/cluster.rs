@@ -1,6 +1,7 @@
 //! The API of the cluster that `up` makes, at its machines' own addresses: the endpoint may not lead there yet. Behind a jump host,
 //! it is reached through SSH.
 
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,12 +12,14 @@ use kube::{Api, Client, Resource, ResourceExt};
 use seedbed_core::workload::addon::AddonObject;
 use serde::Serialize;
 use serde_json::{Value, json};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
+use super::causes;
 use crate::cli::kubeconfig::Access;
 use crate::cli::manifest::Manifest;
 use crate::crd::AddonPolicy;
+use crate::deliver::trouble::Cause;
 use crate::deliver::{Host, Ssh, say};
 use crate::domain::{ControlPlane, HostPort};
 use crate::kube_ext::call::{reason, send};
@@ -32,6 +35,8 @@ const PATIENCE: Duration = Duration::from_secs(10 * 60);
 const REFUSED: Duration = Duration::from_secs(40);
 /// A wait that is over sooner is not worth a line.
 const QUIET: Duration = Duration::from_secs(2);
+/// How long a wait lasts before its cause is looked for, and between two looks.
+const LOOK: Duration = Duration::from_secs(20);
 
 /// Why something is not so yet.
 pub(super) enum Wait {
@@ -49,6 +54,8 @@ impl From<kube::Error> for Wait {
 
 pub(in crate::cli) struct Cluster<'a> {
     pub control_plane: &'a ControlPlane,
+    ssh: &'a Ssh,
+    hosts: &'a [Host],
     clients: Vec<Client>,
     _tunnels: Vec<AbortOnDropHandle<()>>,
 }
@@ -58,8 +65,8 @@ impl<'a> Cluster<'a> {
     pub(in crate::cli) async fn reach(
         control_plane: &'a ControlPlane,
         access: &Access,
-        ssh: &Ssh,
-        hosts: &[Host],
+        ssh: &'a Ssh,
+        hosts: &'a [Host],
     ) -> Result<Self, Box<dyn Error>> {
         let connect = |server: &HostPort| {
             let (ca, identity) = (&access.ca_pem, &access.identity);
@@ -76,6 +83,8 @@ impl<'a> Cluster<'a> {
         let direct = machines().map(|machine| connect(&machine.api_endpoint()));
         let mut cluster = Self {
             control_plane,
+            ssh,
+            hosts,
             clients: direct.collect::<Result<_, _>>()?,
             _tunnels: Vec::new(),
         };
@@ -114,7 +123,7 @@ impl<'a> Cluster<'a> {
                 "the machines run another cluster than the one in --state; give the right directory".to_owned(),
             ),
             false => Wait::For(
-                "an API server; if that takes minutes, see journalctl -u kubelet on a machine, or docs/moving.md after a lost quorum".to_owned(),
+                "an API server".to_owned(),
             ),
         })
     }
@@ -133,6 +142,8 @@ impl<'a> Cluster<'a> {
     ) -> Result<T, String> {
         let clock = Clock::system();
         let (mut last, mut since, mut is_said) = (String::new(), clock.monotonic(), false);
+        let (mut next_look, mut causes) = (clock.monotonic() + LOOK, Vec::new());
+        let mut told = BTreeSet::new();
         loop {
             let done = match self.ready().await {
                 Ok(client) => step(client).await,
@@ -148,15 +159,38 @@ impl<'a> Cluster<'a> {
             }
             let waited = clock.monotonic().saturating_sub(since);
             if waited > patience {
-                let again = "Run the same command again once that is solved.";
-                return Err(format!("{about} does not get further: {last}\n{again}"));
+                let causes = causes
+                    .iter()
+                    .map(|Cause { machine, text, .. }| format!("\n  {machine}: {text}"));
+                return Err(format!(
+                    "timed out waiting for {about}: {last}{}\nRun the same command again once that is solved.",
+                    causes.collect::<String>()
+                ));
             }
             if waited > QUIET && !std::mem::replace(&mut is_said, true) {
                 let awaited = last.trim_start_matches("waiting for ");
                 say(about, &format!("waiting: {awaited}"));
             }
+            if clock.monotonic() > next_look {
+                causes = self.causes().await;
+                for cause in &causes {
+                    if told.insert((cause.machine.clone(), cause.text.clone())) {
+                        say(&cause.machine, &cause.text);
+                        for line in &cause.quote {
+                            say(&cause.machine, &format!("> {line}"));
+                        }
+                    }
+                }
+                next_look = clock.monotonic() + LOOK;
+            }
             sleep(PAUSE).await;
         }
+    }
+
+    async fn causes(&self) -> Vec<Cause> {
+        let client = self.ready().await.ok();
+        let found = causes::find(self.control_plane, client.as_ref(), self.ssh, self.hosts);
+        timeout(LOOK, Box::pin(found)).await.unwrap_or_default()
     }
 
     /// Applies objects on the server's side, in order.

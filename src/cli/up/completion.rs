@@ -11,6 +11,7 @@ use crate::cli::manifest::Manifest;
 use crate::conditions::{READY, STALLED, is_true};
 use crate::crd::{ControlPlane, ControlPlaneStatus, MachineConfig, MachineConfigFormat, NodePool};
 use crate::deliver::{Delivery, Options, Ssh, Target};
+use crate::workload;
 
 /// `done` has the names of the machines that were just set up. etcd takes one new member at a time, so there may be many rounds.
 pub(super) async fn complete(
@@ -22,9 +23,12 @@ pub(super) async fn complete(
 ) -> Result<(), Box<dyn Error>> {
     loop {
         let step = async |client| awaited(client, manifest, &done).await;
-        let targets = cluster.wait(&cluster.control_plane.name, step).await?;
+        let mut targets = cluster.wait(&cluster.control_plane.name, step).await?;
         if targets.is_empty() {
             return Ok(());
+        }
+        for target in &mut targets {
+            target.uses_vxlan = super::uses_vxlan(manifest);
         }
         Delivery::check(ssh, &targets, options).await?.run().await?;
         done.extend(targets.into_iter().map(|target| target.host.name));
@@ -79,6 +83,10 @@ async fn awaited(
         }
         all.push((Inventory::of_pool(&pool, Some(&object)), missing));
     }
+    let dns = object.spec.core_dns.as_ref();
+    if complete.is_ok() && has_network && dns.and_then(|dns| dns.disabled) != Some(true) {
+        complete = dns_is_ready(&client).await;
+    }
     let (secrets, mut targets) = (Api::namespaced(client, &namespace), Vec::new());
     for (inventory, missing) in &all {
         let hosts = inventory.hosts.iter();
@@ -91,6 +99,15 @@ async fn awaited(
     match targets.is_empty() {
         true => complete.map(|()| targets),
         false => Ok(targets),
+    }
+}
+
+/// CoreDNS gets ready only once the network plugin and kube-proxy work, so this also tests those.
+async fn dns_is_ready(client: &Client) -> Result<(), Wait> {
+    let deployment = workload::core_dns(client).await.ok().flatten();
+    match deployment.and_then(|found| found.status?.ready_replicas) {
+        Some(1..) => Ok(()),
+        _ => Err(Wait::For("CoreDNS".to_owned())),
     }
 }
 

@@ -102,11 +102,14 @@ impl<'a> Founding<'a> {
         &self,
         ssh: &Ssh,
         hosts: &[Host],
+        uses_vxlan: bool,
         options: &Options,
     ) -> Result<(), Box<dyn Error>> {
         let target = |host: &Host| {
             let config = self.configs.get(&host.name)?;
-            Target::new(host.clone(), config.user_data.clone())
+            let mut target = Target::new(host.clone(), config.user_data.clone())?;
+            target.uses_vxlan = uses_vxlan;
+            Some(target)
         };
         let targets: Vec<Target> = hosts.iter().filter_map(target).collect();
         let delivery = Delivery::check(ssh, &targets, options).await?;
