@@ -18,6 +18,7 @@ mod user_data;
 mod image_build;
 mod machine_config_boots;
 mod release_build;
+mod stock_system;
 mod testbed_interrupt;
 mod testbed_machines;
 mod testbed_ready_made;

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Builds the layer that turns the machines' root filesystem into a plain server: sshd and sudo, and no cloud-init, runtime or
 # kubelet. The server called "jump" also serves /srv/mirror, which has the programs that servers lack.
-# Usage: build-server.sh BASE DIRECTORY   (DIRECTORY has the programs in srv/mirror/parts already)
+# Usage: build-server.sh BASE DIRECTORY   (DIRECTORY has srv/mirror already)
 set -euo pipefail
 base=$1 layer=$2 root=$2.root
 mirror=198.18.0.3
@@ -12,22 +12,13 @@ trap 'cd / && umount --recursive "$root" && rm -r "$root" "$root.work"' EXIT
 mount --bind /dev/null "$root/dev/null"
 cd "$root"
 
-(
-    cd srv/mirror
-    tar -cf - -C parts bin | gzip -1 >containerd
-    tar -cf - -C "$root/usr/lib/cni" ./bridge ./host-local ./loopback ./portmap | gzip -1 >cniPlugins
-    cp "$root/usr/sbin/runc" parts/kubelet .
-    sha256sum kubelet >kubelet.sha256
-    rm -r parts
-)
-
 cp /etc/resolv.conf etc/resolv.conf
 printf '#!/bin/sh\nexit 101\n' >usr/sbin/policy-rc.d
 chmod 0755 usr/sbin/policy-rc.d
 export DEBIAN_FRONTEND=noninteractive
 chroot . apt-get update -q
 chroot . apt-get install -y -q --no-install-recommends openssh-server sudo age
-chroot . apt-get purge -y -q cloud-init runc containernetworking-plugins
+chroot . apt-get purge -y -q cloud-init runc containernetworking-plugins iptables conntrack ethtool e2fsprogs
 chroot . apt-get clean
 rm -rf usr/sbin/policy-rc.d var/lib/apt/lists/*
 
@@ -60,7 +51,6 @@ chroot . systemctl enable -q mirror testbed-machine
 mkdir -p etc/containerd etc/systemd/system/containerd.service.d
 cat >etc/systemd/system/containerd.service.d/testbed.conf <<'END'
 [Service]
-Environment=GOGC=400
 ExecStart=
 ExecStart=/usr/local/bin/containerd --config /etc/containerd/testbed.toml
 ExecStartPost=/usr/bin/find /srv -maxdepth 1 -name *.tar -exec /usr/local/bin/ctr -n k8s.io images import --local {} \;
@@ -70,8 +60,6 @@ cat >etc/containerd/container.toml <<'END'
 version = 3
 [plugins."io.containerd.cri.v1.runtime"]
 restrict_oom_score_adj = true
-[plugins."io.containerd.cri.v1.runtime".containerd.runtimes.runc.options]
-SystemdCgroup = false
 END
 
 case $(uname -m) in x86_64) arch=amd64 ;; *) arch=arm64 ;; esac

@@ -153,7 +153,7 @@ impl Component {
 
     /// The version as in its go.mod, or of what was taken ready-made, without the `v`: for example `1.37.1`.
     pub fn version(self) -> Result<String> {
-        if let Some((version, _)) = ready_made::taken(self) {
+        if let Some((version, _)) = ready_made::taken(self)? {
             return Ok(version.to_owned());
         }
         let file = self.source().join("go.mod");
@@ -212,7 +212,7 @@ impl Component {
 
     /// The folder of this build in the cache, which may not exist yet.
     pub fn folder(self) -> Result<PathBuf> {
-        if let Some((_, folder)) = ready_made::taken(self) {
+        if let Some((_, folder)) = ready_made::taken(self)? {
             return Ok(folder);
         }
         let version = self.version()?;
@@ -325,6 +325,14 @@ pub fn program(component: Component, program: &str) -> Result<PathBuf> {
         bail!("{} has no program {program}", component.name());
     }
     Ok(path)
+}
+
+/// The kubelet of the Kubernetes in use, as a program of its own.
+pub fn kubelet() -> Result<PathBuf> {
+    match ready_made::taken(Component::Kubernetes)? {
+        Some((_, folder)) => Ok(folder.join("kubelet")),
+        None => program(Component::Kubelet, "kubelet"),
+    }
 }
 
 /// The folder with the source of a module that Kubernetes requires, such as `k8s.io/api`, or of any `module@version`.

@@ -35,6 +35,7 @@ pub mod packages;
 pub mod process;
 pub mod progress;
 pub mod prometheus;
+pub mod random;
 pub mod release;
 pub mod rootfs;
 pub mod s3;
@@ -46,6 +47,7 @@ pub mod servers;
 pub mod stage;
 pub mod state;
 pub mod up;
+pub mod vm;
 pub mod wait;
 
 pub use build::Component;

@@ -1,14 +1,15 @@
-//! A mirror of the official Kubernetes releases that has only one kubelet and its checksum.
+//! A mirror of the official Kubernetes releases that has only one kubelet and its checksum, or one of any few files.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::Write;
-use std::net::TcpListener;
+use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
-use http::{Request, Response};
+use http::{Request, Response, StatusCode};
 use http_body_util::Full;
 use sha2::{Digest, Sha256};
 use tokio::runtime::Runtime;
@@ -36,23 +37,40 @@ impl Mirror {
             certificate_pem,
             key_pem,
         };
-        let tls = TlsAcceptor::from(Arc::new(server_config(vec![SEED.to_string()], &ca)?));
         let content = fs::read(kubelet).with_context(|| kubelet.display().to_string())?;
-        let checksum = Full::new(Bytes::from(hex(&Sha256::digest(&content))));
-        let program = Full::new(Bytes::from(content));
+        let files = BTreeMap::from([("kubelet".to_owned(), content.into())]);
+        let names = vec![SEED.to_string()];
+        Self::of_files(files, ca, names, stage.seed.netns(), (SEED, PORT).into())
+    }
+
+    /// Serves each file under every path that ends in its name, and its checksum under that with `.sha256`. The server has a
+    /// certificate for `names`.
+    pub fn of_files(
+        mut files: BTreeMap<String, Bytes>,
+        ca: Authority,
+        names: Vec<String>,
+        namespace: Option<&str>,
+        address: SocketAddr,
+    ) -> Result<Self> {
+        let tls = TlsAcceptor::from(Arc::new(server_config(names, &ca)?));
+        for (name, content) in files.clone() {
+            files.insert(name + ".sha256", hex(&Sha256::digest(content)).into());
+        }
         let answer = move |request: &Request<Bytes>| {
-            let body = match request.uri().path().ends_with(".sha256") {
-                true => &checksum,
-                false => &program,
-            };
-            Response::new(body.clone())
+            let file = request.uri().path().rsplit('/').next();
+            let found = file.and_then(|name| files.get(name));
+            let mut response = Response::new(Full::new(found.cloned().unwrap_or_default()));
+            if found.is_none() {
+                *response.status_mut() = StatusCode::NOT_FOUND;
+            }
+            response
         };
         let server = Server {
             tls,
             answer: Arc::new(answer),
         };
-        let listener = netns::inside_or_here(stage.seed.netns(), || {
-            let listener = TcpListener::bind((SEED, PORT))?;
+        let listener = netns::inside_or_here(namespace, || {
+            let listener = TcpListener::bind(address)?;
             listener.set_nonblocking(true)?;
             Ok(listener)
         })?;

@@ -34,6 +34,15 @@ pub const MACHINES: [Program; 9] = [
     program("sysctl", "procps"),
 ];
 
+/// What the virtual machine, its registry and its laptop need.
+pub const VM: [Program; 5] = [
+    program("qemu-system-x86_64", "qemu-system-x86"),
+    program("mkfs.ext4", "e2fsprogs"),
+    program("docker-registry", "docker-registry"),
+    program("skopeo", "skopeo"),
+    program("ssh", "openssh-client"),
+];
+
 /// What tests need to check a machine config without a machine.
 pub const CLOUD_INIT: [Program; 1] = [program("cloud-init", "cloud-init")];
 
@@ -78,8 +87,10 @@ pub fn ensure(programs: &[Program]) -> Result<()> {
     if packages.contains(&"cloud-init") {
         disable_cloud_init()?;
     }
-    if packages.contains(&"prometheus") {
-        mask_prometheus()?;
+    for server in ["prometheus", "docker-registry"] {
+        if packages.contains(&server) {
+            mask(server)?;
+        }
     }
     let log = cache::cache_dir()?.join("packages.log");
     progress::run("update the package lists", apt().arg("update"), &log)?;
@@ -142,8 +153,8 @@ fn disable_cloud_init() -> Result<()> {
 }
 
 // Otherwise, the package would start a server that listens on every address of this computer.
-fn mask_prometheus() -> Result<()> {
-    let unit = Path::new("/etc/systemd/system/prometheus.service");
+fn mask(server: &str) -> Result<()> {
+    let unit = PathBuf::from(format!("/etc/systemd/system/{server}.service"));
     if unit.symlink_metadata().is_err() {
         std::fs::create_dir_all("/etc/systemd/system")?;
         std::os::unix::fs::symlink("/dev/null", unit)?;

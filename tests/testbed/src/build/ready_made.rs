@@ -1,4 +1,4 @@
-//! Takes Kubernetes and Helm ready-made, which saves the demo most of its compiling. Tests need other releases, and build theirs.
+//! Takes Kubernetes and Helm ready-made, which saves the demo and `make test` most of their compiling.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -120,37 +120,50 @@ const OFFERS: [Offer<'static>; 6] = [
     },
 ];
 
-/// What this process uses instead of builds.
-static TAKEN: Mutex<Vec<(Offer<'static>, PathBuf)>> = Mutex::new(Vec::new());
+/// What this process has chosen for a component: its version and folder, or `None` for a build.
+type Choice = Option<(&'static str, PathBuf)>;
 
-/// The version and folder of a component that was taken ready-made.
-pub(super) fn taken(component: Component) -> Option<(&'static str, PathBuf)> {
-    let taken = TAKEN.lock().unwrap_or_else(PoisonError::into_inner);
-    let (offer, folder) = taken.iter().find(|(of, _)| of.component == component)?;
-    Some((offer.version, folder.clone()))
+static CHOSEN: Mutex<Vec<(Component, Choice)>> = Mutex::new(Vec::new());
+
+/// The version and folder of a component that is taken ready-made. Tests do that for those that `SEEDBED_READY_MADE` names,
+/// whatever the cache has, so that a run does not depend on earlier ones.
+pub(super) fn taken(component: Component) -> Result<Choice> {
+    let mut chosen = CHOSEN.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some((_, choice)) = chosen.iter().find(|(of, _)| *of == component) {
+        return Ok(choice.clone());
+    }
+    let named = std::env::var("SEEDBED_READY_MADE").unwrap_or_default();
+    if !named.split(' ').any(|name| name == component.name()) {
+        return Ok(None);
+    }
+    let choice = choose(component, None)?;
+    chosen.push((component, choice.clone()));
+    Ok(choice)
 }
 
 /// Makes this process use ready-made programs of a component, if it is not built yet and a source can be reached. With `only`, no
 /// other source is asked.
 pub fn prefer_ready_made(component: Component, only: Option<Source>) -> Result<()> {
-    let name = component.name();
+    let is_built = only.is_none() && component.folder()?.is_dir();
+    let choice = choose(component, only.or(is_built.then_some(Source::Go)))?;
+    let mut chosen = CHOSEN.lock().unwrap_or_else(PoisonError::into_inner);
+    chosen.push((component, choice));
+    Ok(())
+}
+
+fn choose(component: Component, only: Option<Source>) -> Result<Choice> {
     let offers = OFFERS.into_iter().filter(|offer| {
         let is_allowed = only.is_none_or(|only| only == offer.source);
         offer.component == component && offer.architecture == std::env::consts::ARCH && is_allowed
     });
     let offers: Vec<Offer<'static>> = offers.collect();
-    let is_built = only.is_none() && component.folder()?.is_dir();
-    let parent = cache::cache_dir()?.join("bin/ready-made");
-    match first_available(if is_built { &[] } else { &offers }, &parent)? {
-        Some((offer, folder)) => {
-            let (version, source) = (offer.version, offer.source.name());
-            progress::say(&format!("{name} {version}: from {source}"));
-            let mut taken = TAKEN.lock().unwrap_or_else(PoisonError::into_inner);
-            taken.push((offer, folder));
-        }
-        None => progress::say(&format!("{name} {}: built with Go", component.version()?)),
-    }
-    Ok(())
+    let found = first_available(&offers, &cache::cache_dir()?.join("bin/ready-made"))?;
+    let name = component.name();
+    progress::say(&match &found {
+        Some((offer, _)) => format!("{name} {}: from {}", offer.version, offer.source.name()),
+        None => format!("{name}: built with Go"),
+    });
+    Ok(found.map(|(offer, folder)| (offer.version, folder)))
 }
 
 /// An offer whose programs are below `parent` already, or else the first that can be downloaded. Returns its folder, too.

@@ -8,7 +8,7 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use super::super::build::{self, Component};
+use super::super::build;
 use super::super::images::archive::{Image, Layer, write_archive};
 use super::super::images::userland;
 use super::super::progress;
@@ -16,18 +16,12 @@ use super::{NODE_FILES, Rootfs, Software, cached, parent_made, stamp};
 
 const SCRIPT: &str = include_str!("../../assets/build-server.sh");
 /// As `seedbed init` names it.
-const FLANNEL: &str = "ghcr.io/flannel-io/flannel:v0.28.4";
+pub const FLANNEL: &str = "ghcr.io/flannel-io/flannel:v0.28.4";
 
 impl Rootfs {
     /// The same system with SSH, and without cloud-init, a runtime and a kubelet. It still has the images.
     pub fn of_servers(&self, software: &Software) -> Result<Self> {
-        let (kubelet, flannel) = (build::program(Component::Kubelet, "kubelet")?, flannel()?);
-        let programs = [
-            ("bin/containerd", &software.containerd),
-            ("bin/containerd-shim-runc-v2", &software.containerd_shim),
-            ("bin/ctr", &software.ctr),
-            ("kubelet", &kubelet),
-        ];
+        let (downloads, flannel) = (downloads(software)?, flannel()?);
         let is_shared = |path: &str| {
             ["testbed-machine", "default/", "journald"]
                 .iter()
@@ -36,11 +30,7 @@ impl Rootfs {
         let files = NODE_FILES.into_iter().filter(|(path, ..)| is_shared(path));
         let mut key = vec![SCRIPT.to_owned(), include_str!("server.rs").to_owned()];
         key.extend(files.clone().map(|(_, content, _)| content.to_owned()));
-        for path in programs
-            .iter()
-            .map(|(_, path)| *path)
-            .chain([&self.base, &flannel])
-        {
+        for path in [&downloads, &self.base, &flannel] {
             key.push(stamp(path)?);
         }
         let key: Vec<&str> = key.iter().map(String::as_str).collect();
@@ -50,13 +40,9 @@ impl Rootfs {
                 fs::write(&file, content)?;
                 fs::set_permissions(&file, fs::Permissions::from_mode(mode))?;
             }
-            for (path, source) in programs {
-                fs::copy(
-                    source,
-                    parent_made(folder, &format!("srv/mirror/parts/{path}"))?,
-                )?;
-            }
-            write_flannel(&folder.join("srv/flannel.tar"), &self.base, &flannel)?;
+            let mirror = parent_made(folder, "srv/mirror")?;
+            progress::output(Command::new("cp").arg("-r").args([&downloads, &mirror]))?;
+            write_flannel(&folder.join("srv/flannel.tar"))?;
             let mut build = Command::new("bash");
             build
                 .args(["-c", SCRIPT, "build-server.sh"])
@@ -72,6 +58,29 @@ impl Rootfs {
             ..self.clone()
         })
     }
+}
+
+/// A folder with the programs that a server installs, packed as their makers do: `containerd`, `runc`, `cniPlugins`, and
+/// `kubelet` with its checksum.
+pub fn downloads(software: &Software) -> Result<PathBuf> {
+    const PACK: &str = r#"mkdir "$0" && cd "$0"
+        tar -cf - --transform 's|^|bin/|' -C "$1" containerd containerd-shim-runc-v2 ctr | gzip -1 >containerd
+        tar -cf - -C "$2/usr/lib/cni" ./bridge ./host-local ./loopback ./portmap | gzip -1 >cniPlugins
+        cp "$2/usr/sbin/runc" "$3" .
+        sha256sum kubelet >kubelet.sha256"#;
+    let (base, kubelet) = (super::base()?, build::kubelet()?);
+    let key = [
+        stamp(&software.containerd)?,
+        stamp(&base)?,
+        stamp(&kubelet)?,
+    ];
+    cached("downloads", &[PACK, &key.concat()], |folder| {
+        let containerd = software.containerd.with_file_name("");
+        let mut pack = Command::new("sh");
+        pack.args(["-ec", PACK])
+            .args([folder, &containerd, &base, &kubelet]);
+        progress::output(&mut pack).map(drop)
+    })
 }
 
 fn flannel() -> Result<PathBuf> {
@@ -90,8 +99,9 @@ fn flannel() -> Result<PathBuf> {
     Ok(folder.join("flanneld"))
 }
 
-/// As the official image, it has busybox and iptables.
-fn write_flannel(archive: &Path, base: &Path, flanneld: &Path) -> Result<()> {
+/// Writes an archive with Flannel's image. As the official one, it has busybox and iptables.
+pub fn write_flannel(archive: &Path) -> Result<()> {
+    let (base, flanneld) = (&super::base()?, flannel()?);
     let tools = userland::layer(base, &["/usr/bin/busybox"], &[])?;
     let link = |layer: Layer, applet| layer.symlink(&format!("usr/bin/{applet}"), "busybox");
     let tools = ["sh", "cat", "mv", "sleep"].into_iter().fold(tools, link);

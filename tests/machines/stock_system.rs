@@ -1,0 +1,122 @@
+//! The README's commands on a stock Debian 13: `make build` in its root, then `init` and `up` for a virtual machine.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use serde_json::json;
+use testbed::images::content::TOOLS_IMAGE;
+use testbed::rootfs::stock;
+use testbed::vm::{SERVER, Vm};
+use testbed::wait::block_until;
+use testbed::{Component, StateDir, progress};
+
+use crate::image_build::{make_root, runs_in};
+
+/// Emulation is ten times slower than a server.
+const LIMIT: Duration = Duration::from_secs(15 * 60);
+
+#[test]
+fn a_cluster_comes_up_and_survives_a_power_cut() -> Result<()> {
+    let program = builds_a_static_program()?;
+    let state = StateDir::for_test("vm")?;
+    let mut vm = Vm::create(&state, &program)?;
+    vm.boot()?;
+    let done = comes_up(&state, &vm).and_then(|()| {
+        vm.cut_power()?;
+        vm.boot()?;
+        serves(&vm)
+    });
+    if let Err(error) = done {
+        let pods = run(&vm, "kubectl get pods -A -o wide --request-timeout=30s");
+        let journal = vm.on_server("journalctl -u kubelet -n 40");
+        // A panic keeps the logs.
+        panic!(
+            "{error:#}\n{}",
+            [pods, journal].map(|it| it.unwrap_or_default()).concat()
+        );
+    }
+    Ok(())
+}
+
+fn builds_a_static_program() -> Result<std::path::PathBuf> {
+    let refused =
+        stock::inside(&stock::plain()?, "build/optimized.sh seedbed seedbed")?.output()?;
+    let said = String::from_utf8_lossy(&refused.stderr);
+    ensure!(said.contains("needs cc make musl-gcc protoc"), "{said}");
+
+    let program = stock::program()?;
+    let image = Path::new(env!("CARGO_TARGET_TMPDIR")).join("static-root");
+    make_root(&program, &image);
+    let libraries = progress::output(Command::new("find").arg(&image).args(["-name", "*.so*"]))?;
+    ensure!(libraries.is_empty(), "it needs {libraries}");
+    runs_in(&image);
+    Ok(program)
+}
+
+fn comes_up(state: &StateDir, vm: &Vm) -> Result<()> {
+    vm.on_server(
+        "set -ex; test -e /sys/fs/cgroup/cgroup.controllers; grep -q vdb /proc/swaps; aa-enabled
+         for absent in /usr/sbin/iptables /sys/module/nf_conntrack /var/lib/containerd; do test ! -e $absent; done",
+    )?;
+    let version = Component::Kubernetes.version()?;
+    let manifest = run(
+        vm,
+        &format!("seedbed init {SERVER} --kubernetes-version v{version}"),
+    )?;
+    let installation = format!("installation: {}", vm.installation);
+    fs::write(
+        state.join("laptop/cluster.yaml"),
+        manifest.replace("installation: {}", &installation),
+    )?;
+    ensure!(
+        vm.laptop("seedbed up -f cluster.yaml").status()?.success(),
+        "up has failed"
+    );
+    run(
+        vm,
+        "kubectl -n kube-system get deployment coredns -o jsonpath={.status.readyReplicas} | grep -q .",
+    )?;
+    vm.on_server("ls -d /sys/fs/cgroup/kubepods.slice")?;
+
+    for (name, command) in [
+        ("web", "httpd -f -p 8080 -h /etc"),
+        ("client", "sleep 86400"),
+    ] {
+        let container = json!({"name": name, "image": TOOLS_IMAGE, "args": command.split(' ').collect::<Vec<_>>()});
+        let pod = json!({
+            "apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "labels": {"app": name}},
+            "spec": {"containers": [container]},
+        });
+        let apply = format!("kubectl apply -f - <<<'{pod}'");
+        block_until(&format!("pod {name}"), LIMIT, || run(vm, &apply))?;
+    }
+    run(vm, "kubectl expose pod web --port 80 --target-port 8080")?;
+    serves(vm)?;
+    // The pods' images were pulled a moment ago. A real server's disk would have them by now.
+    vm.on_server("sync").map(drop)
+}
+
+/// A pod resolves the name of a Service and reaches it, and Seedbed says that all is well.
+fn serves(vm: &Vm) -> Result<()> {
+    block_until("the Service", LIMIT, || {
+        let get = "kubectl exec client --request-timeout=60s -- wget -T 20 -qO- http://web/passwd";
+        ensure!(run(vm, get)?.starts_with("root:"));
+        Ok(())
+    })?;
+    block_until("a live operator and its status", LIMIT, || {
+        run(
+            vm,
+            "kubectl -n seedbed-system rollout status deployment seedbed --timeout=30s",
+        )?;
+        let status = run(vm, "seedbed status prod -n clusters")?;
+        ensure!(status.contains("Action needed: none"), "{status}");
+        Ok(())
+    })
+}
+
+fn run(vm: &Vm, line: &str) -> Result<String> {
+    progress::output(&mut vm.laptop(line))
+}

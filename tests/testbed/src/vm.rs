@@ -1,0 +1,229 @@
+//! A stock Debian 13 server with its own kernel, emulated by QEMU, in a network namespace with no way out.
+//!
+//! The test stands in for the internet there: Debian's registry has the images, and a web server the programs.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use bytes::Bytes;
+use sha2::{Digest, Sha256};
+
+use super::build::{self, Component};
+use super::https::Authority;
+use super::images::archive::hex;
+use super::images::content;
+use super::mirror::Mirror;
+use super::process::{Process, Spawn};
+use super::rootfs::{self, Software, stock};
+use super::state::StateDir;
+use super::wait::{LIMIT, block_until};
+use super::{netns, packages, progress};
+
+/// As in `build-stock.sh`.
+pub const SERVER: &str = "admin@198.18.7.11";
+const REGISTRY: Ipv4Addr = Ipv4Addr::new(198, 18, 7, 1);
+const DOWNLOADS: Ipv4Addr = Ipv4Addr::new(198, 18, 7, 2);
+
+const BOOT_LIMIT: Duration = Duration::from_secs(600);
+
+pub struct Vm {
+    state: StateDir,
+    root: PathBuf,
+    namespace: String,
+    qemu: Option<Process>,
+    /// `spec.machineConfig.installation` for the programs that can be had here, in JSON.
+    pub installation: String,
+    _registry: Process,
+    _downloads: Mirror,
+}
+
+impl Vm {
+    /// Makes its disks and its network. `seedbed` is the program of the laptop.
+    pub fn create(state: &StateDir, seedbed: &Path) -> Result<Self> {
+        packages::ensure(&packages::VM)?;
+        let (root, software) = (stock::server()?, Software::built()?);
+        let namespace = format!("{}-vm", state.name());
+        state.undo_later(&["ip", "netns", "delete", &namespace])?;
+        progress::output(Command::new("ip").args(["netns", "add", &namespace]))?;
+        for command in [
+            "link set lo up",
+            "tuntap add tap0 mode tap",
+            &format!("address add {REGISTRY}/24 dev tap0"),
+            &format!("address add {DOWNLOADS}/24 dev tap0"),
+            "link set tap0 up",
+        ] {
+            progress::output(netns::command(Some(&namespace), "ip").args(command.split(' ')))?;
+        }
+        let disks = r#"mkfs.ext4 -q -d "$0" disk 12G && truncate -s 512M swap && mkswap -q swap"#;
+        let mut shell = Command::new("sh");
+        progress::output(
+            shell
+                .args(["-c", disks])
+                .arg(&root)
+                .current_dir(state.path()),
+        )?;
+        furnish_laptop(state, &root, seedbed)?;
+        let programs = rootfs::downloads(&software)?;
+        let (downloads, installation) = serve_downloads(&root, &namespace, &programs)?;
+        Ok(Self {
+            _registry: serve_images(state, &root, &namespace, &software)?,
+            _downloads: downloads,
+            installation,
+            state: state.clone(),
+            root,
+            namespace,
+            qemu: None,
+        })
+    }
+
+    /// Turns it on, and waits for SSH.
+    pub fn boot(&mut self) -> Result<()> {
+        let mut qemu = Command::new("qemu-system-x86_64");
+        // A later CPU has vector instructions, which take longer to emulate than they save.
+        qemu.args("-accel tcg,thread=multi,tb-size=2048 -cpu Nehalem -smp 2 -m 4096".split(' '))
+            .args("-display none -monitor none -serial stdio -device virtio-rng-pci".split(' '))
+            .args([
+                "-nic",
+                "tap,ifname=tap0,script=no,downscript=no,model=virtio-net-pci",
+            ])
+            .args([
+                "-append",
+                "root=/dev/vda rw console=ttyS0 net.ifnames=0 mitigations=off quiet",
+            ])
+            .current_dir(self.state.path());
+        for (flag, file) in [("-kernel", "vmlinuz"), ("-initrd", "initrd.img")] {
+            qemu.arg(flag).arg(self.root.join(file));
+        }
+        for disk in ["disk", "swap"] {
+            qemu.args([
+                "-drive",
+                &format!("file={disk},format=raw,if=virtio,cache=unsafe"),
+            ]);
+        }
+        let qemu = Process::spawn(&self.state, "qemu", &qemu, &inside(&self.namespace))?;
+        block_until("the virtual machine", BOOT_LIMIT, || {
+            qemu.check()?;
+            self.on_server("true")
+        })?;
+        self.qemu = Some(qemu);
+        Ok(())
+    }
+
+    /// What its kernel has not flushed is lost.
+    pub fn cut_power(&mut self) -> Result<()> {
+        self.qemu.take().context("it is off")?.kill()
+    }
+
+    /// A command that runs a line of bash on the laptop, which has `seedbed`, `kubectl` and `ssh`.
+    pub fn laptop(&self, line: &str) -> Command {
+        let home = self.state.join("laptop");
+        let mut bash = netns::command(Some(&self.namespace), "bash");
+        bash.args(["-c", line]).current_dir(&home).env_clear();
+        bash.env("PATH", format!("{}/bin:/usr/bin:/bin", home.display()))
+            .env("KUBECONFIG", home.join("prod.seedbed/kubeconfig"))
+            .env("HOME", home);
+        bash
+    }
+
+    /// Runs a script as root.
+    pub fn on_server(&self, script: &str) -> Result<String> {
+        let mut ssh = self.laptop(&format!(r#"ssh {SERVER} sudo sh <<<"$0""#));
+        progress::output(ssh.arg(script))
+    }
+}
+
+fn inside(namespace: &str) -> Spawn {
+    Spawn {
+        netns: Some(namespace.to_owned()),
+        ..Spawn::default()
+    }
+}
+
+fn furnish_laptop(state: &StateDir, root: &Path, seedbed: &Path) -> Result<()> {
+    let bin = state.join("laptop/bin");
+    fs::create_dir_all(&bin)?;
+    fs::copy(seedbed, bin.join("seedbed"))?;
+    fs::copy(
+        build::program(Component::Kubernetes, "kubectl")?,
+        bin.join("kubectl"),
+    )?;
+    // ssh reads the configuration of the real home directory, whatever HOME says.
+    let keys = root.join("root").display().to_string();
+    let ssh = format!(
+        "#!/bin/sh\nexec /usr/bin/ssh -F none -o ConnectTimeout=30 -i '{keys}/key' -o 'UserKnownHostsFile={keys}/known_hosts' \"$@\"\n"
+    );
+    fs::write(bin.join("ssh"), ssh)?;
+    progress::output(Command::new("chmod").arg("+x").arg(bin.join("ssh"))).map(drop)
+}
+
+/// The kubelet is at its official URL. The others need a `template`, because the checksums are not the official ones.
+fn serve_downloads(root: &Path, namespace: &str, folder: &Path) -> Result<(Mirror, String)> {
+    let (mut files, mut installation) = (BTreeMap::new(), serde_json::json!({}));
+    for name in ["containerd", "runc", "cniPlugins", "kubelet"] {
+        let content = Bytes::from(fs::read(folder.join(name))?);
+        if name != "kubelet" {
+            installation[name] = serde_json::json!({
+                "template": format!("https://downloads.test/{name}"),
+                "sha256": {"amd64": hex(&Sha256::digest(&content))},
+            });
+        }
+        files.insert(name.to_owned(), content);
+    }
+    let ca = Authority {
+        certificate_pem: fs::read_to_string(
+            root.join("usr/local/share/ca-certificates/testbed.crt"),
+        )?,
+        key_pem: fs::read_to_string(root.join("root/ca.key"))?,
+    };
+    let names = ["dl.k8s.io", "downloads.test"].map(str::to_owned).into();
+    let mirror = Mirror::of_files(files, ca, names, Some(namespace), (DOWNLOADS, 443).into())?;
+    Ok((mirror, installation.to_string()))
+}
+
+fn serve_images(
+    state: &StateDir,
+    root: &Path,
+    namespace: &str,
+    software: &Software,
+) -> Result<Process> {
+    let config = serde_json::json!({
+        "version": "0.1",
+        "storage": {"filesystem": {"rootdirectory": state.join("registry")}},
+        "http": {
+            "addr": format!("{REGISTRY}:443"),
+            "tls": {"certificate": root.join("root/registry.crt"), "key": root.join("root/registry.key")},
+        },
+    });
+    fs::write(state.join("registry.yaml"), config.to_string())?;
+    let mut registry = Command::new("docker-registry");
+    registry.arg("serve").arg(state.join("registry.yaml"));
+    let registry = Process::spawn(state, "registry", &registry, &inside(namespace))?;
+    block_until("the registry", LIMIT, || {
+        registry.check()?;
+        ensure!(registry.log_tail().contains("listening on"));
+        Ok(())
+    })?;
+    let [ours, flannel] = ["images.tar", "flannel.tar"].map(|name| state.join(name));
+    rootfs::write_images(software, &ours)?;
+    rootfs::write_flannel(&flannel)?;
+    let images = content::images(&software.tags).into_iter();
+    let images = images.map(|image| (&ours, image.reference));
+    for (archive, reference) in images.chain([(&flannel, rootfs::FLANNEL.to_owned())]) {
+        let (_, path) = reference.split_once('/').context("no registry")?;
+        let mut skopeo = netns::command(Some(namespace), "skopeo");
+        skopeo.args([
+            "copy",
+            "--quiet",
+            "--dest-tls-verify=false",
+            "--dest-compress-level=1",
+        ]);
+        skopeo.arg(format!("docker-archive:{}:{reference}", archive.display()));
+        progress::output(skopeo.arg(format!("docker://{REGISTRY}/{path}")))?;
+    }
+    Ok(registry)
+}
