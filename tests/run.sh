@@ -1,31 +1,47 @@
 #!/usr/bin/env bash
-# Runs all checks and tests, the cheapest first. Stops after the first group that fails. Clippy, rustdoc, cargo-deny,
-# the scenarios and the search run in the background, and report at the end.
-# Usage: tests/run.sh [GROUP...]   (default: all groups and the static checks)
+# Runs suites of tests, the cheapest part first, and stops after the first part that fails. The lints, the scenarios and the
+# search run in the background, and report at the end.
+# Usage: tests/run.sh [SUITE...]   (default: the suite "default"; "all": every one; --list: names the others)
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-# One group per line: its name, its test target (`lib`: the unit tests of every crate), and the modules to run (default: all). `soak` groups
-# take too long for every run, so they run only by name, as in `make soak`.
-groups() {
-    cat <<'END'
-group unit        lib
-group offline     offline
-group scenarios   sim
-group search      membership_search
-group user-data   oracles   cloud_init_schema ignition_schema machine_config_formats
-group kubeadm     oracles   kubeadm_pki kubeadm_cas kubeadm_files kubeadm_import kubeadm_objects kubeadm_workers kubeadm_patches strategic_merge yaml_scalars kubeadm_versions kubeadm_random known_flags configuration_types setting_rules
-group seed        seed      crd_admission lease chart workload_apply operator_seed operator_seed_faults proxies status_cli plan_cli diff_cli etcd_keyspaces join_security backups
-group formats     formats
-group testbed     machines  testbed_selftest testbed_ready_made testbed_interrupt testbed_machines
-group machines    machines  machine_config_boots
-group e2e         e2e
-group image       machines  image_build
-soak  hostile     seed      hostile_inputs
-soak  etcd        etcd
-soak  release     machines  release_build
-END
+# One part per line: its suite, its test target (`lib`: the unit tests of every crate), and the modules or tests that it takes.
+# A test belongs to the line with the longest name that it begins with, or else to the one with `rest`. tests/README.md says
+# what each suite is for.
+parts() {
+    cat <<'SUITES'
+default   lib
+default   offline
+default   sim
+default   seed      crd_admission lease operator_seed::publication operator_seed::repair
+default   formats
+default   e2e       servers::two_commands
+lint      lints
+search    membership_search
+oracles   oracles
+seed      seed      rest crd_admission::static_pods crd_admission::patched_objects
+machines  machines  rest
+e2e       e2e       rest
+recovery  e2e       rescue restore moves membership reprovision
+rollouts  e2e       in_place etcd_in_place kubelet worker_kubelets hosts agent renewal
+upgrades  e2e       upgrade older_release earlier_build etcd_reimaged servers::a_cluster_upgrades adoption::an_adopted
+layouts   e2e       hardened external_etcd ip_families keyless any_order field_cases stock_kubeadm servers::a_cluster_with
+layouts   e2e       adoption::another_seed adoption::a_cluster_with_expired
+faults    seed      hostile_inputs
+faults    etcd
+faults    e2e       faults operator_killed
+vm        machines  stock_system
+release   machines  release_build
+release   semver
+SUITES
 }
+
+suites() { parts | awk '!seen[$1]++ { print $1 }'; }
+
+if [ "${1:-}" = --list ]; then
+    suites | grep -vx default
+    exit
+fi
 
 cache=${SEEDBED_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/seedbed}
 logs=${CARGO_TARGET_DIR:-target}/test-logs
@@ -45,7 +61,10 @@ say() {
 }
 
 finish() {
-    [ -z "$stopped_at" ] || say "stopped at: $stopped_at (the groups after it did not run)"
+    local others
+    others=$(suites | grep -vxF "$(printf '%s\n' "${wanted[@]}")" | xargs) || true
+    [ -z "$others" ] || say "left out: $others. Run one with make test GROUP=NAME, or all with make soak"
+    [ -z "$stopped_at" ] || say "stopped at: $stopped_at (the parts after it did not run)"
     echo "$passed passed, $failed failed" | tee "$summary"
     [ -z "$stopped_at" ]
 }
@@ -92,11 +111,11 @@ end_asides() {
     done
 }
 
-# Compiles the testbed's Go programs while Cargo and the first tests leave CPU time. A test that needs one of them waits for the
-# lock and then only has to link it.
+# Compiles the Go programs that nobody offers ready-made, while Cargo and the first tests leave CPU time. A test that needs one
+# waits for the lock and then only has to link it.
 compile_go() {
     local component folder package
-    for component in kubernetes etcd helm etcd-3.6 versitygw coredns containerd; do
+    for component in etcd-3.6 etcd containerd coredns; do
         folder=$cache/bin/$component
         package=tool
         [ ! -e "tests/testbed/go/$component/main.go" ] || package=.
@@ -118,7 +137,7 @@ shell_scripts() {
 }
 
 lints() {
-    cargo clippy --locked --quiet --workspace --all-targets -- -D warnings
+    cargo clippy --locked --quiet --workspace --all-targets --test '*' -- -D warnings
     # Fails on broken links in doc comments, including those of private items.
     RUSTDOCFLAGS="-D warnings" cargo doc --locked --quiet --workspace --lib --no-deps --document-private-items
 }
@@ -173,34 +192,51 @@ scenarios() {
 
 # Runs each crate's unit tests in its folder, as Cargo does: proptest looks for its regressions there.
 unit_tests() {
-    local crate program status=0
+    local crate program status=0 how=()
+    # The ignored ones need root.
+    [ "$(id -u)" != 0 ] || how=(--include-ignored)
     for crate in seedbed_api:src/crd seedbed_core:crates/core seedbed_agent:crates/agent seedbed:.; do
         program=$(realpath "${programs[${crate%:*}]}")
-        (cd "${crate#*:}" && "$program") || status=$?
+        (cd "${crate#*:}" && "$program" "${how[@]}") || status=$?
     done
     return "$status"
 }
 
-run_group() { # name, target, module...
-    local name=$1 target=$2 how=() status=0
-    shift 2
-    say "$name: $target $*"
-    case $name in
-        # These tests mostly wait for API servers and machines.
-        seed | e2e) how=(--test-threads=$((2 * $(nproc)))) ;;
-    esac
-    [[ $name != e2e && $name != kubeadm ]] || [ "${SEEDBED_SOAK:-}" != 1 ] || how+=(--include-ignored)
-    if [ "$name" = hostile ]; then
-        # These tests check how long other objects wait, which we promise only for the release build.
-        check "building the release" build/optimized.sh --bin seedbed
-    fi
-    local program=unit_tests
-    [ "$target" = lib ] || program=${programs[$target]}
-    "$program" "${how[@]}" "${@/%/::}" 2>&1 | tee "$logs/$name.log" || status=$?
-    count "$name" "$status"
+# Prints the tests that belong to a line of `parts`.
+tests_of() { # target, name...
+    "${programs[$1]}" --list --format terse | sed 's/: test$//' | awk -v target="$1" -v own=" ${*:2} " '
+        function begins(test, name) { return index(test, name ~ /::/ ? name : name "::") == 1 }
+        NR == FNR { if ($2 == target) for (i = 3; i <= NF; i++) names[$i]; next }
+        {
+            best = ""
+            for (name in names) if (begins($0, name) && length(name) > length(best)) best = name
+            if (own == "  " || index(own, " " (best ? best : "rest") " ")) print
+        }' <(parts) -
 }
 
-# Adds the results in a group's log to the totals.
+run_part() { # suite, target, name...
+    local suite=$1 target=$2 run=(unit_tests) status=0 tests
+    say "$*"
+    # The other suites need the Kubernetes releases that the testbed builds.
+    export SEEDBED_READY_MADE=helm
+    [[ $suite != default && $suite != vm ]] || SEEDBED_READY_MADE+=" kubernetes"
+    if [ "$target" != lib ]; then
+        mapfile -t tests < <(tests_of "${@:2}")
+        [ ${#tests[@]} != 0 ] || check "a part without tests" false
+        run=("${programs[$target]}" --exact "${tests[@]}")
+    fi
+    case $suite-$target in
+        # These check how long other objects wait, which we promise only for the release build.
+        faults-seed) check "building the release" build/optimized.sh seedbed seedbed ;;
+        # These mostly wait for API servers and machines.
+        *-seed | *-e2e) run+=(--test-threads=$((2 * $(nproc)))) ;;
+        oracles-*) [ "${SEEDBED_SOAK:-}" != 1 ] || run+=(--include-ignored) ;;
+    esac
+    "${run[@]}" 2>&1 | tee "$logs/$suite-$target.log" || status=$?
+    count "$suite-$target" "$status"
+}
+
+# Adds the results in a part's log to the totals.
 count() { # name, status
     local counts
     counts=$(awk '/^test result: / { for (i = 1; i < NF; i++) {
@@ -210,7 +246,7 @@ count() { # name, status
     passed=$((passed + ${counts% *}))
     failed=$((failed + ${counts#* }))
     if [ "$2" != 0 ]; then
-        # A group that did not compile or crashed reports no failure by itself.
+        # A part that did not compile or crashed reports no failure by itself.
         [ "${counts#* }" != 0 ] || failed=$((failed + 1))
         stop_at "$1"
     fi
@@ -220,45 +256,47 @@ mkdir -p "$logs"
 rm -f "$summary"
 trap end_asides EXIT
 
-wanted=" $* "
-chosen=()
-targets=()
-while read -r kind name target modules; do
-    [ $# != 0 ] || [ "$kind" = group ] || continue
-    [ $# = 0 ] || [[ $wanted == *" $name "* ]] || continue
-    wanted=${wanted/" $name "/" "}
-    chosen+=("$name $target $modules")
-    [ "$name" = search ] || [[ " ${targets[*]} " = *" $target "* ]] || targets+=("$target")
-done < <(groups)
-if [ -n "${wanted// /}" ]; then
-    echo "no such group:$wanted" >&2
-    failed=1
-    stop_at "the command line"
-fi
+wanted=("${@:-default}")
+[ "${wanted[*]}" != all ] || mapfile -t wanted < <(suites)
+for suite in "${wanted[@]}"; do
+    if ! suites | grep -qxF "$suite"; then
+        echo "there is no suite $suite; choose from: $(suites | xargs)" >&2
+        failed=1
+        stop_at "the command line"
+    fi
+done
+mapfile -t chosen < <(parts | awk -v wanted=" ${wanted[*]} " 'index(wanted, " " $1 " ") { $1 = $1; print }')
+mapfile -t targets < <(printf '%s\n' "${chosen[@]}" | awk '$2 !~ /^(lints|semver|membership_search)$/ && !seen[$2]++ { print $2 }')
+is_wanted() { [[ " ${wanted[*]} " = *" $1 "* ]]; }
 
-if [ $# = 0 ]; then
-    check prerequisites tests/testbed/prerequisites.sh cloud-init openssl lua5.1 shellcheck
+packages=(openssl)
+! is_wanted lint || packages+=(shellcheck)
+! is_wanted oracles && ! is_wanted faults || packages+=(cloud-init)
+! is_wanted faults && ! is_wanted release || packages+=(musl-gcc=musl-tools)
+check prerequisites tests/testbed/prerequisites.sh "${packages[@]}"
+if is_wanted lint; then
     check format cargo fmt --all --check
     check "shell scripts" shell_scripts
-    # Tests wait for these programs, so they go before the other background jobs.
-    aside go compile_go 5
     aside dependencies deny
 fi
 if [ ${#targets[@]} != 0 ]; then
+    # Tests wait for these programs, so they go before the other background jobs.
+    aside go compile_go 5
     arguments=("${targets[@]/#/--test=}")
     check "compiling the tests" compile "${arguments[@]/%--test=lib/--lib}"
 fi
-# They take minutes, and the tests on real machines leave a CPU idle. Not earlier: Cargo compiles one thing at a time.
-[ $# != 0 ] || aside lints lints
-for group in "${chosen[@]}"; do
+for part in "${chosen[@]}"; do
     # Split into words on purpose.
     # shellcheck disable=SC2086
-    case $group in
-        search* | scenarios*) aside "${group%% *}" "${group%% *}" ;;
-        *) run_group $group </dev/null ;;
+    case $part in
+        *" sim") aside scenarios scenarios ;;
+        lint*) aside lints lints ;;
+        search*) aside search search ;;
+        *" semver") check semver tests/semver.sh ;;
+        *) run_part $part </dev/null ;;
     esac
 done
-for name in lints dependencies scenarios search; do
+for name in scenarios lints dependencies search; do
     if [ -n "${asides[$name]:-}" ]; then
         say "$name (ran in the background)"
         status=0

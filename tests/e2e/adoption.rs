@@ -125,7 +125,6 @@ fn refuses_before_it_changes_anything(site: &Site) -> Result<()> {
 }
 
 #[test]
-#[ignore = "make soak runs it"]
 fn another_seed_adopts_backs_up_renews_and_replaces_a_member() {
     on_cluster([3, 0], minimal::VERSION, |site| {
         let laptop = &site.servers.laptop;
@@ -208,7 +207,6 @@ fn another_seed_adopts_backs_up_renews_and_replaces_a_member() {
 }
 
 #[test]
-#[ignore = "make soak runs it"]
 fn an_adopted_cluster_is_upgraded_to_the_next_minor_release_with_its_worker() {
     let older = format!("v{}", OLDER_RELEASES[OLDER_RELEASES.len() - 1]);
     on_cluster([3, 1], &older, |site| {
@@ -242,7 +240,6 @@ fn an_adopted_cluster_is_upgraded_to_the_next_minor_release_with_its_worker() {
 }
 
 #[test]
-#[ignore = "make soak runs it"]
 fn a_cluster_with_expired_certificates_comes_back_and_goes_back_to_kubeadm() {
     on_cluster([1, 1], minimal::VERSION, |site| {
         let server = &site.servers.servers[0];

@@ -42,7 +42,6 @@ const SERVERS: [&str; 5] = [
 ];
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn an_agent_tells_the_files_of_its_machine() {
     stage::run(founded);
 }

@@ -33,7 +33,6 @@ const fn order(name: &'static str, machines: [usize; 3], late: Option<usize>) ->
 }
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn machines_may_boot_in_any_order_and_late() {
     stage::run(|stage| {
         let orders = [

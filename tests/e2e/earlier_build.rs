@@ -26,7 +26,6 @@ const EARLIER_IMAGE: &str = "seedbed.dev/testbed/seedbed:earlier";
 const LIMIT: Duration = Duration::from_secs(20 * 60);
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn seedbed_and_its_agents_are_upgraded_while_clients_work() {
     let mut build = Command::new(checkout().join("tests/formats/build.sh"));
     let built = progress::output(build.arg(FORMAT)).expect("the earlier build");

@@ -25,7 +25,6 @@ const LIMIT: Duration = Duration::from_secs(15 * 60);
 pub(super) const QUOTA: &str = "4294967296";
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn members_get_a_new_argument_while_a_control_plane_writes() {
     stage::run_alone(|stage| kills::with_an_operator(stage, STATE, changed));
 }

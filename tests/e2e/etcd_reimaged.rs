@@ -22,7 +22,6 @@ use crate::stage::{self, MACHINES_LIMIT, MachineStage, SEED_LIMIT, tell};
 const NAME: &str = "reimaged";
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn etcd_and_then_its_control_plane_are_reimaged_while_clients_write() {
     // Alone, because seven machines run at a time. Three are the control plane's: it cannot have two, and with a single
     // one, the API would be away.

@@ -155,7 +155,6 @@ fn check_machine(machine: &Machine) -> Result<()> {
 }
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn etcd_on_machines_of_its_own_serves_a_control_plane_and_heals() {
     stage::run(|stage| kills::with_an_operator(stage, STATE, served_lost_released_scaled));
 }

@@ -325,7 +325,6 @@ fn every_fault_is_made_or_left_out_for_a_reason() {
 }
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn machines_that_change_survive_what_goes_wrong() {
     stage::run(one_after_the_other);
 }

@@ -17,7 +17,6 @@ const PORT: u16 = 8443;
 const AUTHENTICATION: &str = "/etc/kubernetes/probes-only.json";
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn the_advice_about_ports_anonymous_requests_and_kube_vip_works() {
     stage::run(advised);
 }

@@ -11,7 +11,6 @@ use crate::{etcd, stock_kubeadm};
 const WORD: &str = "in-plain-sight";
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn a_hardened_control_plane_boots_encrypts_and_logs() {
     stage::run(founded);
 }

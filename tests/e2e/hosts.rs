@@ -30,7 +30,6 @@ const MOTD: &str = "/etc/motd.d/welcome";
 const DROP_IN: &str = "/etc/systemd/system/containerd.service.d/50-user.conf";
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn files_and_reboots_reach_machines_that_run_and_one_that_was_away_joins_again() {
     stage::run_alone(|stage: &MachineStage| {
         let operator = stage.operator("seedbed-0")?;
@@ -49,7 +48,6 @@ fn files_and_reboots_reach_machines_that_run_and_one_that_was_away_joins_again()
 
 /// The mechanics of a minor upgrade without its long builds: the old kubelets only call themselves 1.36.
 #[test]
-#[ignore = "takes long: make soak"]
 fn agents_update_themselves_and_a_new_minor_kubelet_brings_its_static_pods() {
     let old = build::kubelet_called("1.36.8").unwrap();
     let new = build::program(Component::Kubelet, "kubelet").unwrap();

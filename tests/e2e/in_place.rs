@@ -36,7 +36,6 @@ const PROGRAMS: [&str; 4] = [
 ];
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn arguments_certificates_and_patch_releases_reach_machines_that_run() {
     stage::run_alone(|stage| kills::with_an_operator(stage, "in-place", changed));
 }
@@ -117,7 +116,6 @@ fn patch_release(cluster: &Cluster<'_>, machines: &[Arc<Machine>]) -> Result<()>
 }
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn a_bad_argument_stays_on_one_machine_and_is_taken_back() {
     stage::run(|stage| kills::with_an_operator(stage, "reverted", reverted));
 }

@@ -26,13 +26,11 @@ enum Families {
 }
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn pods_have_addresses_of_both_families() {
     stage::run(|stage| founded(stage, "dual-stack", Families::Both));
 }
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn a_control_plane_needs_no_ipv4() {
     stage::run(|stage| founded(stage, "ipv6", Families::Ipv6));
 }

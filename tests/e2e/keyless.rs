@@ -26,7 +26,6 @@ const PRESENT: &str = "sa";
 type Key = (&'static str, String);
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn machines_join_and_no_ca_key_is_on_any_disk() {
     stage::run(founded);
 }

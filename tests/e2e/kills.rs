@@ -23,11 +23,7 @@ const POLL: Duration = Duration::from_millis(10);
 
 /// Runs a test with a random seed, and prints that. `SEEDBED_E2E_SEED` repeats a run.
 pub fn seeded(name: &str, test: impl FnOnce(u64) -> Result<()>) -> Result<()> {
-    let given = std::env::var("SEEDBED_E2E_SEED").ok();
-    let seed: u64 = match given {
-        Some(text) => text.parse().context("SEEDBED_E2E_SEED is no number")?,
-        None => rand::random_range(0..1_000_000),
-    };
+    let seed = testbed::random::seed("SEEDBED_E2E_SEED");
     tell(name, &format!("SEEDBED_E2E_SEED={seed}"));
     test(seed).with_context(|| format!("again with SEEDBED_E2E_SEED={seed}"))
 }

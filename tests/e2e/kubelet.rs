@@ -23,7 +23,6 @@ const LIMIT: Duration = Duration::from_secs(20 * 60);
 const CALL: &str = "/var/lib/seedbed/agent/kubelet";
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn settings_of_kubelets_reach_machines_that_run() {
     stage::run_alone(|stage| kills::with_an_operator(stage, "kubelets", changed));
 }
@@ -46,7 +45,6 @@ fn changed(stage: &MachineStage) -> Result<()> {
 }
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn a_kubelet_that_does_not_start_goes_back_and_no_other_one_is_touched() {
     stage::run(|stage| kills::with_an_operator(stage, "kubelet-reverted", reverted));
 }
@@ -77,7 +75,6 @@ fn reverted(stage: &MachineStage) -> Result<()> {
 }
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn pods_leave_a_control_plane_machine_before_its_kubelet_restarts() {
     stage::run(|stage| kills::with_an_operator(stage, "kubelet-drained", drained));
 }

@@ -2,8 +2,8 @@
 //! Secrets with cloud-init.
 //!
 //! The tests share two stages, each with a network, a seed and machines. A stage runs one test at a time, which brings up its
-//! own control planes on freshly imaged machines. Tests that take too long for every run are ignored, or have parts that need
-//! `SEEDBED_SOAK=1`. `make soak` runs both.
+//! own control planes on freshly imaged machines. `tests/run.sh` says which suite runs which tests. Some have
+//! longer parts that only `make soak` runs.
 #![allow(
     clippy::disallowed_methods,
     clippy::exit,
@@ -32,7 +32,6 @@ mod adoption;
 mod agent;
 mod alerts;
 mod any_order;
-mod baseline;
 mod bring_up;
 mod cluster;
 mod converged;

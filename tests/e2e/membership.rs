@@ -246,7 +246,6 @@ fn release_the_leader(cluster: &Cluster<'_>) -> Result<()> {
 }
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn without_a_spare_it_heals_when_a_machine_comes() {
     stage::run(|stage| kills::with_an_operator(stage, "no-spare", lost_without_a_spare));
 }
@@ -275,7 +274,6 @@ fn lost_without_a_spare(stage: &MachineStage) -> Result<()> {
 }
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn replicas_go_up_and_down() {
     stage::run(|stage| kills::with_an_operator(stage, "scale", one_three_five_three));
 }

@@ -9,7 +9,6 @@ use crate::renewal::{bring_up_with, containers, kubelets};
 use crate::stage::{self, MACHINES_LIMIT, MachineStage};
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn a_lost_seed_comes_back_from_a_directory_and_nothing_restarts() {
     stage::run(lost_seed);
 }

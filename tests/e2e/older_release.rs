@@ -15,7 +15,6 @@ const VERSION: &str = "1.36.8";
 const WORKER: (&str, Ipv4Addr) = ("w-16", Ipv4Addr::new(198, 18, 0, 26));
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn an_older_release_founds_and_serves_beside_the_newest() {
     // The programs of the older release take many minutes to build.
     stage::run(founded);

@@ -27,7 +27,6 @@ const KILLS: [u32; 2] = [4, 5];
 const LIVES: [Duration; 2] = [Duration::from_millis(800), Duration::from_secs(10)];
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn the_result_is_the_same_however_often_the_operator_is_killed() {
     stage::run(|stage| {
         kills::seeded("killed", |first| {

@@ -45,7 +45,6 @@ const POOL: &str = "workers";
 const WORKER: (&str, Ipv4Addr) = ("w-11", Ipv4Addr::new(198, 18, 0, 21));
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn certificates_are_renewed_while_everything_runs() {
     stage::run_alone(renewed);
 }
@@ -105,7 +104,6 @@ fn work(cluster: &Cluster<'_>, began: Instant) -> Result<()> {
 }
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn what_has_expired_while_machines_were_off_is_renewed() {
     stage::run(expired);
 }
@@ -170,7 +168,6 @@ pub(super) fn give_expired_certificate(machine: &Machine) -> Result<()> {
 }
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn a_worker_joins_again_after_its_certificate_has_expired() {
     stage::run(|stage| kills::with_an_operator(stage, "rejoined", rejoined));
 }

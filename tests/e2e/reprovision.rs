@@ -20,14 +20,12 @@ use crate::stage::{self, MACHINES_LIMIT, MachineStage, machine, tell};
 pub(super) const ARGUMENT: &str = "--audit-log-maxage=30";
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn machines_are_imaged_one_after_another_without_a_lost_write() {
     let story = |stage: &MachineStage| roll_out(stage, "rollout", true, true);
     stage::run(|stage| kills::with_an_operator(stage, "rollout", story));
 }
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn without_a_spare_the_plan_is_approved_and_members_go_first() {
     let story = |stage: &MachineStage| roll_out(stage, "tight", false, false);
     stage::run(|stage| kills::with_an_operator(stage, "tight", story));

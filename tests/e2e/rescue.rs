@@ -14,7 +14,6 @@ use crate::stage::{MACHINES_LIMIT, tell};
 const STATUS: &str = "seedbed status prod -n clusters";
 
 #[test]
-#[ignore = "make soak runs it"]
 fn a_spare_server_brings_a_cluster_that_manages_itself_back_to_a_backup() {
     on_servers(4, "10.0.0.10", |site| {
         let manual = Manual::for_seed_on(4)?;
@@ -35,7 +34,6 @@ fn a_spare_server_brings_a_cluster_that_manages_itself_back_to_a_backup() {
 }
 
 #[test]
-#[ignore = "make soak runs it"]
 fn a_reinstalled_server_repairs_the_lost_quorum_of_a_cluster_that_manages_itself() {
     on_servers(3, "10.0.0.10", |site| {
         let mut manual = Manual::for_seed_on(3)?;

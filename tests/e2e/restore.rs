@@ -95,7 +95,6 @@ fn a_lost_quorum_is_repaired_with_one_command_and_the_old_members_join_again() {
 }
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn a_backup_comes_back_on_running_machines_and_after_the_loss_of_machines_and_seed() {
     packages::ensure(&packages::BACKUPS).unwrap();
     stage::run(|stage: &MachineStage| {

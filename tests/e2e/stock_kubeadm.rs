@@ -16,7 +16,6 @@ const NAME: &str = "stock";
 const KUBECONFIG: &str = "--kubeconfig=/root/admin.conf";
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn kubeadm_reads_the_cluster_and_joins_control_planes() {
     stage::run(founded);
 }

@@ -45,13 +45,11 @@ const ALL_STEPS: [[&str; 2]; 10] = [
 ];
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn a_minor_release_reaches_machines_that_run() {
     stage::run_alone(|stage| kills::with_an_operator(stage, "minor", in_place));
 }
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn every_minor_release_on_the_way_reaches_machines_that_run() {
     stage::run_alone(|stage| {
         // Built first, because machines that run would slow this down.
@@ -63,7 +61,6 @@ fn every_minor_release_on_the_way_reaches_machines_that_run() {
 }
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn a_minor_release_reaches_machines_that_are_imaged_anew() {
     stage::run_alone(|stage| {
         // Built first, because the operator is killed for some minutes only.

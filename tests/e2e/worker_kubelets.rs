@@ -32,7 +32,6 @@ const WORKERS: [(&str, Ipv4Addr); 2] = [
 ];
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn settings_of_kubelets_reach_workers_that_run_and_bad_ones_go_back() {
     stage::run(|stage| kills::with_an_operator(stage, "pool-settings", set));
 }
@@ -82,7 +81,6 @@ fn set(stage: &MachineStage) -> Result<()> {
 }
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn kubelets_of_another_minor_release_reach_workers_that_run() {
     stage::run(|stage| kills::with_an_operator(stage, "pool-upgrade", upgraded));
 }
@@ -97,7 +95,6 @@ fn upgraded(stage: &MachineStage) -> Result<()> {
 }
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn kubelets_come_out_of_an_image_that_machines_have() {
     stage::run(|stage| kills::with_an_operator(stage, "pool-image", out_of_an_image));
 }
@@ -115,7 +112,6 @@ fn out_of_an_image(stage: &MachineStage) -> Result<()> {
 }
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn kubelets_restart_one_after_another_once_somebody_has_installed_them() {
     stage::run(|stage| kills::with_an_operator(stage, "pool-installed", installed));
 }

@@ -46,7 +46,7 @@ fn number(variable: &str) -> Option<u64> {
 fn etcd_answers_as_the_model_says() {
     let state = StateDir::for_test("etcd-model").expect("a state folder");
     let one = number("SEEDBED_MODEL_SEED");
-    let first = one.unwrap_or_else(|| rand::random_range(0..1_000_000_000));
+    let first = testbed::random::seed("SEEDBED_MODEL_SEED");
     let walks = match one {
         Some(_) => 1,
         None => number("SEEDBED_MODEL_WALKS").unwrap_or(WALKS),

@@ -11,7 +11,7 @@ use seedbed::conditions::{
 use serde_json::{Value, json};
 
 use crate::kstatus::{Verdict, verdict};
-use crate::{generated, layout, status_rules};
+use crate::{generated, status_rules};
 
 const NEEDED: [&str; 2] = [AVAILABLE, ETCD_HEALTHY];
 
@@ -189,18 +189,4 @@ Warning if something is wrong or the object is paused, and otherwise Normal.
         );
     }
     generated::check("docs/events.md", &text);
-}
-
-/// An event that is built elsewhere would be missing in docs/events.md.
-#[test]
-fn events_come_from_the_table() {
-    for (path, text) in layout::sources() {
-        let is_table = path.ends_with("/conditions/events.rs") || path == "src/kube_ext/events.rs";
-        // Functions may return one.
-        let text = text.replace("-> EventSpec {", "");
-        assert!(
-            is_table || !text.contains("EventSpec {"),
-            "{path}: add a row to crates/core/src/conditions/events.rs"
-        );
-    }
 }

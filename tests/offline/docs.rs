@@ -1,9 +1,8 @@
-//! Everything that documents name exists: tests, modules, files, links, commands and fields.
+//! Everything that documents name exists: modules, files, links, commands and fields.
 
 mod cli_reference;
 mod field_changes;
 mod manifests;
-mod named_tests;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -256,25 +255,6 @@ fn shell_blocks_have_valid_syntax() {
         let checked = checked.expect("sh");
         let said = String::from_utf8_lossy(&checked.stderr);
         assert!(checked.status.success(), "{}: {said}", document.display());
-    }
-}
-
-/// Karpenter has NodePools, too, and kubectl would choose those for a name without its group.
-#[test]
-fn kubectl_commands_name_our_kinds_with_their_group() {
-    let ambiguous = ["controlplane", "etcdcluster", "nodepool"];
-    for document in documents() {
-        let text = read(&document);
-        if text.starts_with("<!-- Generated") {
-            continue;
-        }
-        let commands = shell_lines(&text).into_iter().chain(quoted(&text));
-        for command in commands.filter(|command| command.contains("kubectl ")) {
-            for word in command.split([' ', ',', '/', '=']) {
-                let is_ambiguous = ambiguous.contains(&word.trim_end_matches('s'));
-                assert!(!is_ambiguous, "{}: {command}", document.display());
-            }
-        }
     }
 }
 

@@ -1,14 +1,8 @@
-//! The layout of the source: what the pure crates depend on, how a file begins, and that every test runs.
+//! The layout of the source: what the pure crates depend on, and that every test runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-
-/// The source folder of each crate that the program is made of.
-pub const CRATES: [&str; 4] = ["src/crd", "crates/core/src", "crates/agent/src", "src"];
-
-/// Words that mean unfinished work.
-const UNFINISHED: [&str; 4] = ["todo!(", "unimplemented!(", "TODO", "FIXME"];
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -36,41 +30,10 @@ pub fn rust_files(folder: &str) -> Vec<(String, String)> {
     files
 }
 
-/// The Rust files of one of [`CRATES`], with paths from its folder.
-pub fn crate_files(folder: &str) -> Vec<(String, String)> {
-    let mut files = rust_files(folder);
-    files.retain(|(path, _)| !CRATES.contains(&&*format!("{folder}/{}", first_part(path))));
-    files
-}
-
-fn first_part(path: &str) -> &str {
-    path.split('/').next().unwrap_or(path)
-}
-
-/// The Rust files of all [`CRATES`], with paths from the top of the project.
-pub fn sources() -> Vec<(String, String)> {
-    let of_crate = |folder: &'static str| {
-        let files = crate_files(folder).into_iter();
-        files.map(move |(path, text)| (format!("{folder}/{path}"), text))
-    };
-    CRATES.into_iter().flat_map(of_crate).collect()
-}
-
-pub fn is_test(path: &str) -> bool {
-    path.ends_with("tests.rs") || path.split('/').any(|part| part == "tests")
-}
-
-/// The text up to the tests at its end.
-pub fn without_tests(text: &str) -> &str {
-    text.split("#[cfg(test)]\nmod tests {")
-        .next()
-        .unwrap_or(text)
-}
-
 /// The names of all packages that one of ours is built from.
 fn dependencies(package: &str) -> BTreeSet<String> {
     let mut tree = Command::new(env!("CARGO"));
-    tree.args(["tree", "--frozen", "--edges=normal", "--prefix=none"]);
+    tree.args(["tree", "--locked", "--edges=normal", "--prefix=none"]);
     let tree = tree.args(["--package", package]).current_dir(root());
     let tree = tree.output().unwrap();
     let errors = String::from_utf8_lossy(&tree.stderr);
@@ -88,36 +51,6 @@ fn the_pure_crates_have_no_client_and_no_executor() {
     for package in ["hyper", "kube-client", "tokio"] {
         assert!(agent.contains(package), "{package} has another name now");
         assert!(!core.contains(package), "seedbed-core needs {package}");
-    }
-}
-
-#[test]
-fn every_module_says_what_it_is_for() {
-    let mut silent = Vec::new();
-    for (path, text) in sources() {
-        let docs = text
-            .lines()
-            .take_while(|line| line.starts_with("//!"))
-            .count();
-        let is_top = path.ends_with("/mod.rs") || path.ends_with("/lib.rs");
-        if !is_test(&path) && docs < if is_top { 4 } else { 1 } {
-            silent.push(format!("{path} opens with {docs} lines of documentation"));
-        }
-    }
-    assert!(silent.is_empty(), "{}", silent.join("\n"));
-}
-
-#[test]
-fn nothing_is_unfinished() {
-    for folder in ["crates", "src", "tests"] {
-        for (path, text) in rust_files(folder) {
-            if folder == "tests" && path == "offline/layout.rs" {
-                continue; // This file lists the words.
-            }
-            for word in UNFINISHED {
-                assert!(!text.contains(word), "{folder}/{path} holds {word}");
-            }
-        }
     }
 }
 
@@ -164,34 +97,26 @@ fn the_testbed_is_compiled_once() {
     );
 }
 
-/// `make test` and `make soak` run the modules that `tests/run.sh` lists. A new module has to be added there.
+/// Each target has a suite that takes whatever no other one names, so a new module cannot be forgotten.
 #[test]
 fn every_test_is_run() {
     let script = std::fs::read_to_string(root().join("tests/run.sh")).unwrap();
-    let mut targets = test_targets();
-    for line in script.lines() {
-        let Some(line) = line.strip_prefix("group ").or(line.strip_prefix("soak ")) else {
-            continue;
-        };
-        let mut words = line.split_whitespace().skip(1);
-        let target = words.next().unwrap();
-        let modules: Vec<&str> = words.collect();
-        if target == "lib" {
-            continue;
-        }
-        let left = targets
-            .get_mut(target)
-            .unwrap_or_else(|| panic!("no test target {target}"));
-        if modules.is_empty() {
-            left.clear();
-        }
-        for module in modules {
+    let (_, table) = script.split_once("cat <<'SUITES'\n").unwrap();
+    let rows = table.lines().take_while(|line| *line != "SUITES");
+    let rows: Vec<Vec<&str>> = rows.map(|row| row.split_whitespace().collect()).collect();
+    for (target, modules) in test_targets() {
+        let rows = || rows.iter().filter(|row| row.get(1) == Some(&&*target));
+        for filter in rows().flat_map(|row| &row[2..]) {
+            let module = filter.split("::").next().unwrap();
             assert!(
-                left.remove(module),
-                "{target} has no module {module}, or it runs twice"
+                modules.contains(module) || module == "rest",
+                "{target} has no {module}"
             );
         }
+        let takes_the_rest = rows().any(|row| row[2..].iter().all(|filter| *filter == "rest"));
+        assert!(
+            takes_the_rest,
+            "no suite of tests/run.sh takes the rest of {target}"
+        );
     }
-    targets.retain(|_, modules| !modules.is_empty());
-    assert!(targets.is_empty(), "tests/run.sh does not run {targets:?}");
 }

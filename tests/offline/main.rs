@@ -10,8 +10,6 @@
     reason = "a test fails by panicking, waits for real processes, and reads best in one piece"
 )]
 
-#[path = "../support/cloud_init.rs"]
-mod cloud_init;
 #[path = "../support/contents.rs"]
 mod contents;
 #[path = "../support/kstatus.rs"]
@@ -20,12 +18,13 @@ mod kstatus;
 mod minimal;
 #[path = "../support/status_rules.rs"]
 mod status_rules;
+#[path = "../support/status_states.rs"]
+mod status_states;
 #[path = "../support/user_data.rs"]
 mod user_data;
 
 mod audit_policy;
 mod bounds;
-mod circles;
 mod cis;
 mod conditions;
 mod crds;
@@ -46,5 +45,4 @@ mod metrics;
 mod operator_cli;
 mod public_paths;
 mod render_cli;
-mod tokens;
-mod unused;
+mod status_texts;

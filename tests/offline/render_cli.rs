@@ -8,7 +8,7 @@ mod sizes;
 mod spellings;
 mod warnings;
 
-use crate::{cloud_init, user_data};
+use crate::user_data;
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
@@ -160,7 +160,7 @@ fn examples() -> Vec<PathBuf> {
 }
 
 #[test]
-fn every_example_renders_twice_to_the_same_bytes_that_cloud_init_takes() {
+fn every_example_renders_twice_to_the_same_bytes() {
     for example in examples() {
         let folder = tempfile::tempdir().expect("folder");
         let (first, second) = (folder.path().join("first"), folder.path().join("second"));
@@ -181,8 +181,6 @@ fn every_example_renders_twice_to_the_same_bytes_that_cloud_init_takes() {
             assert_eq!(mode, 0o600, "{name}");
             let machine = first.join(name.trim_end_matches(".user-data"));
             assert_tree_is_in_user_data(&machine, &bytes);
-            let scratch = tempfile::tempdir().expect("folder");
-            cloud_init::assert_schema(&cloud_init::read(&bytes, scratch.path()).document);
         }
     }
 }

@@ -43,6 +43,41 @@ fn assert_understood(files: &[NodeFile], user_data: &[u8]) {
 }
 
 #[test]
+fn cloud_init_takes_the_user_data_of_every_example() {
+    let files = |folder: &Path| {
+        folder
+            .read_dir()
+            .unwrap()
+            .map(|entry| entry.unwrap().path())
+    };
+    let mut checked = 0;
+    for example in files(&testbed::checkout().join("examples")) {
+        let text = std::fs::read_to_string(&example).unwrap_or_default();
+        if !text.contains("kind: ControlPlane") || example.extension().unwrap() != "yaml" {
+            continue;
+        }
+        let folder = tempfile::tempdir().unwrap();
+        let output = folder.path().join("rendered");
+        let mut render = Command::new(env!("CARGO_BIN_EXE_seedbed"));
+        render
+            .args(["render", "-f"])
+            .arg(&example)
+            .arg("-o")
+            .arg(&output);
+        testbed::progress::output(&mut render).unwrap();
+        for file in
+            files(&output).filter(|file| file.extension().is_some_and(|it| it == "user-data"))
+        {
+            let scratch = tempfile::tempdir().unwrap();
+            let read = cloud_init::read(&std::fs::read(file).unwrap(), scratch.path());
+            cloud_init::assert_schema(&read.document);
+            checked += 1;
+        }
+    }
+    assert!(checked >= 3, "{checked}");
+}
+
+#[test]
 fn traps_arrive_unchanged_plain_and_compressed() {
     // Only the trap that begins like a MIME message has to be compressed.
     let mut files = contents::traps();

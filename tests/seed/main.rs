@@ -28,6 +28,8 @@ mod render;
 mod sample_configs;
 #[path = "../support/seed_stage.rs"]
 mod seed_stage;
+#[path = "../support/status_states.rs"]
+mod status_states;
 #[path = "../support/user_data.rs"]
 mod user_data;
 

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::minimal;
 use crate::seed_stage::{SeedStage, Space};
-use crate::status_cli::check_text;
+use crate::status_states::check_text;
 
 const SINCE: &str = "2027-01-01T00:00:00Z";
 const FOREIGN: &str = "/etc/kubernetes/manifests/web.yaml";

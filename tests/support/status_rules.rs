@@ -1,8 +1,6 @@
 //! What pipelines may rely on in every status, whatever has happened. The rules read the object as JSON, as a pipeline does.
 
 use std::collections::BTreeMap;
-use std::io::Write as _;
-use std::process::{Command, Stdio};
 use std::sync::Mutex;
 
 use serde_json::{Value, json};
@@ -112,17 +110,10 @@ fn run_check(object: &str) -> String {
     let page = include_str!("../../docs/gitops.md");
     let (_, check) = page.split_once("health.lua: |\n").expect("a health check");
     let (check, _) = check.split_once("```").expect("the end of its block");
-    let script = format!("obj = {object}\nio.write((function()\n{check}end)().status)\n");
-    // Argo CD embeds this version of the language.
-    let mut lua = Command::new("lua5.1");
-    let lua = lua.arg("-").stdin(Stdio::piped()).stdout(Stdio::piped());
-    let mut lua = lua.spawn().expect("lua5.1, which `make test` installs");
-    let mut input = lua.stdin.take().unwrap();
-    input.write_all(script.as_bytes()).unwrap();
-    drop(input);
-    let output = lua.wait_with_output().unwrap();
-    assert!(output.status.success(), "the check fails for {object}");
-    String::from_utf8(output.stdout).unwrap()
+    // Argo CD embeds the same version of the language, 5.1.
+    let script = format!("obj = {object}\nreturn (function()\n{check}end)().status\n");
+    let status = mlua::Lua::new().load(script).eval();
+    status.unwrap_or_else(|error| panic!("the check fails for {object}: {error}"))
 }
 
 /// A value as a literal of Lua. Its texts are plain ASCII.

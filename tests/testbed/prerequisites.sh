@@ -1,7 +1,7 @@
 #!/bin/sh
 # Checks for everything that Cargo needs for a build. As root on Debian, it installs missing packages. Otherwise it prints what
 # is missing and fails.
-# Usage: prerequisites.sh [PACKAGE...]   (further packages to check, each named like its program)
+# Usage: prerequisites.sh [PACKAGE...]   (further packages to check, each named like its program or as PROGRAM=PACKAGE)
 set -eu
 
 missing_packages=""
@@ -27,7 +27,7 @@ find_missing_packages() {
     need_package cc gcc
     need_package protoc protobuf-compiler
     for package in "$@"; do
-        need_package "$package" "$package"
+        need_package "${package%=*}" "${package#*=}"
     done
     # The C compiler comes without the headers of the C library.
     if has dpkg && has cc && ! [ -e /usr/include/stdlib.h ]; then

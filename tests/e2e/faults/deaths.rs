@@ -21,7 +21,6 @@ const DEATHS: usize = 200;
 const PAUSE: Duration = Duration::from_secs(8);
 
 #[test]
-#[ignore = "takes long: make soak"]
 fn machines_change_although_their_agents_die_at_random_moments() {
     stage::run(|stage| kills::seeded(NAME, |seed| changed(stage, seed)));
 }

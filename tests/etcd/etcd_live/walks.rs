@@ -24,7 +24,7 @@ pub fn seeds() -> Vec<u64> {
     if let Some(seed) = given.and_then(|text| text.parse().ok()) {
         return vec![seed];
     }
-    let first = rand::random_range(0..1_000_000_000);
+    let first = testbed::random::seed("SEEDBED_LIVE_SEED");
     (first..first + WALKS).collect()
 }
 

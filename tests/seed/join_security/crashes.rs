@@ -33,11 +33,7 @@ const ROUND: Duration = Duration::from_secs(600);
 
 #[test]
 fn no_user_data_names_a_token_that_is_not_there() {
-    let seed: u64 = std::env::var("SEED")
-        .ok()
-        .and_then(|s| s.parse().ok())
-        .unwrap_or_else(rand::random);
-    println!("repeat with SEED={seed}");
+    let seed = testbed::random::seed("SEED");
     run("crashes", async |cluster| {
         let mut random = StdRng::seed_from_u64(seed);
         for_all(async |name| {

@@ -18,11 +18,7 @@ const LONGEST: u64 = 700;
 
 #[test]
 fn killed_at_random_moments_the_result_is_the_same() {
-    let seed: u64 = std::env::var("SEED")
-        .ok()
-        .and_then(|s| s.parse().ok())
-        .unwrap_or_else(rand::random);
-    println!("repeat with SEED={seed}");
+    let seed = testbed::random::seed("SEED");
     SeedStage::run("faults", async |stage| {
         let mut random = StdRng::seed_from_u64(seed);
         let space = Space::new(stage, "crashes").await?;

@@ -12,9 +12,7 @@
 //! - `fleet`: `seedbed status -A`, the dashboard and a scrape, with the same control planes
 //! - `tokens`: tokens of many node pools, with `probe` for control planes meanwhile
 //! - `footprint`: the binary and the PKI
-//! - `render`: user data, compared with kubeadm's dry run
 //! - `etcd_scale`: many etcd clusters
-//! - `planner`, `plan`: one decision about etcd's members, and one about running machines
 //! - `rollout`: a change of running machines while clients use the cluster
 //! - `backup`: a backup to S3, compared with stock tools
 //! - `restore`: from a backup, and after a lost quorum
@@ -38,11 +36,8 @@ mod machine_double;
 mod milestones;
 mod objects;
 mod operator;
-mod plan;
-mod planner;
 mod probe;
 mod publish;
-mod render;
 mod report;
 mod restore;
 mod rollout;
@@ -87,10 +82,6 @@ pub enum Benchmark {
     EtcdScale,
     /// Replacing the tokens of many node pools at once, and writes between two replacements.
     Tokens,
-    /// One decision about etcd's members.
-    Planner,
-    /// A plan for seven running machines.
-    Plan,
     /// Changing an argument of running API servers while clients use the load balancer.
     Rollout,
     /// Upgrading Kubernetes to the next minor release, compared with the real kubeadm.
@@ -101,8 +92,6 @@ pub enum Benchmark {
     Restore,
     /// Size of the program, and time to issue the certificates of a control plane.
     Footprint,
-    /// Rendering the user data of three machines, compared with `kubeadm init --dry-run`.
-    Render,
 }
 
 /// What to measure, and how often.
@@ -152,15 +141,6 @@ pub fn bench(arguments: &Arguments) -> Result<()> {
 fn measure(arguments: &Arguments, report: &mut Report) -> Result<()> {
     if arguments.includes(Benchmark::Footprint) {
         footprint::measure(report)?;
-    }
-    if arguments.includes(Benchmark::Render) {
-        render::measure(report)?;
-    }
-    if arguments.includes(Benchmark::Planner) {
-        planner::measure(report)?;
-    }
-    if arguments.includes(Benchmark::Plan) {
-        plan::measure(report)?;
     }
     if arguments.includes(Benchmark::Latency) {
         on_a_stage(|stage| publish::latency(stage, arguments.tries, report))?;

@@ -5,7 +5,7 @@ use seedbed::cli::status::{Phase, render, verdict};
 use seedbed::conditions::REASONS;
 use serde_json::{Value, json};
 
-use super::{NOW, State, check_text, condition};
+use crate::status_states::{NOW, State, check_text, condition};
 
 #[track_caller]
 fn check(name: &str, state: &State, exit_code: u8) {
