@@ -2117,6 +2117,40 @@ spec:
                 description: "Healthy voters and members, for the printer column: `3/3`."
                 maxLength: 16
                 type: string
+              failingPods:
+                description: Pods of kube-proxy, the network plugin or CoreDNS that crash or cannot start, one for each of these.
+                items:
+                  description: A pod of the workload cluster that crashes or cannot start.
+                  properties:
+                    crashingContainer:
+                      description: "The container that keeps crashing. Absent: it does not start at all."
+                      maxLength: 253
+                      type: string
+                    message:
+                      description: What is wrong.
+                      maxLength: 1024
+                      type: string
+                    name:
+                      description: Its name.
+                      maxLength: 253
+                      type: string
+                    namespace:
+                      description: Its namespace.
+                      maxLength: 253
+                      type: string
+                    node:
+                      description: Name of its Node.
+                      maxLength: 253
+                      type: string
+                  required:
+                  - message
+                  - name
+                  - namespace
+                  - node
+                  type: object
+                maxItems: 8
+                type: array
+                x-kubernetes-list-type: atomic
               images:
                 description: Every image that the cluster needs, with its tag.
                 items:
