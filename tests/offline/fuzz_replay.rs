@@ -192,9 +192,10 @@ fn the_lock_file_of_the_fuzz_targets_is_up_to_date() {
         .collect();
 
     let manifest = include_str!("../../Cargo.toml");
-    let mut sections = manifest.split("\n[");
-    let section = sections.find(|section| section.starts_with("dependencies]"));
-    let lines = section.expect("dependencies").lines().skip(1);
+    let is_needed =
+        |section: &&str| section.starts_with("dependencies]") || section.starts_with("target.");
+    let lines = manifest.split("\n[").filter(is_needed);
+    let lines = lines.flat_map(|section| section.lines().skip(1));
     let wanted: BTreeSet<&str> = lines
         .filter_map(|line| Some(line.split_once(" = ")?.0))
         .collect();

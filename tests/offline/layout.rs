@@ -113,7 +113,7 @@ fn every_test_is_run() {
                 "{target} has no {module}"
             );
         }
-        let takes_the_rest = rows().any(|row| row[2..].iter().all(|filter| *filter == "rest"));
+        let takes_the_rest = rows().any(|row| row.len() == 2 || row.contains(&"rest"));
         assert!(
             takes_the_rest,
             "no suite of tests/run.sh takes the rest of {target}"

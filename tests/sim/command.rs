@@ -72,7 +72,7 @@ pub async fn carry_out(simulation: &mut Simulation, line: &str, input: &str) -> 
         ["operator", "restarts"] => simulation.restart(),
         [
             "agent" | "API" | "static" | "file" | "machine" | "machines" | "etcd" | "pod"
-            | "kubelet" | "node",
+            | "kubelet" | "kube-proxy" | "node",
             ..,
         ] => {
             let mut world = simulation.world.lock();
