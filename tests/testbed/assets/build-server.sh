@@ -18,7 +18,7 @@ chmod 0755 usr/sbin/policy-rc.d
 export DEBIAN_FRONTEND=noninteractive
 chroot . apt-get update -q
 chroot . apt-get install -y -q --no-install-recommends openssh-server sudo age
-chroot . apt-get purge -y -q cloud-init runc containernetworking-plugins iptables conntrack ethtool e2fsprogs
+chroot . apt-get purge -y -q cloud-init runc containernetworking-plugins iptables conntrack ethtool
 chroot . apt-get clean
 rm -rf usr/sbin/policy-rc.d var/lib/apt/lists/*
 
