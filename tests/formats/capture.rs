@@ -17,12 +17,12 @@ use seedbed::machine::FileContent;
 use serde_json::{Value, json};
 use testbed::stage::condition_of;
 use testbed::wait::until;
-use testbed::{Component, build, netns, progress};
+use testbed::{Component, build, netns, packages, progress};
 
 use crate::operator::Operator;
 use crate::seed_stage::SeedStage;
 use crate::site::{LEAVING, MACHINES, OUR_KINDS, Site, find, get, workload_objects};
-use crate::{chart, minimal, user_data};
+use crate::{chart, minimal, saved, user_data};
 
 const SCHEDULER: &str = "/etc/kubernetes/manifests/kube-scheduler.yaml";
 
@@ -36,6 +36,18 @@ fn capture() -> Result<()> {
     let deployment = chart::deployment(&built.join("chart"), &folder.join("values.yaml"))?;
     fs::write(folder.join("deployment.yaml"), deployment)?;
 
+    let volume = folder.join("backups");
+    if format >= saved::SINCE {
+        packages::ensure(&packages::BACKUPS)?;
+        progress::output(
+            Command::new("age-keygen")
+                .arg("-o")
+                .arg(folder.join("identity.txt")),
+        )?;
+        fs::create_dir(&volume)?;
+        saved::capture_state_directory(&built.join("seedbed"), &folder)?;
+    }
+
     let stage = SeedStage::joinable("capture", false)?;
     let mut definitions = stage.seed.kubectl()?;
     definitions.args(["apply", "--server-side", "--force-conflicts", "-f"]);
@@ -43,8 +55,9 @@ fn capture() -> Result<()> {
     stage.run_here(async |stage| {
         let program = built.join("seedbed");
         let mut site = Site::new(stage, format, &program).await?;
-        let (admin, program) = (stage.seed.admin_kubeconfig(), Command::new(program));
-        let operator = Operator::start_as(&site.space, "earlier", &admin, &[], program)?;
+        let (admin, mut command) = (stage.seed.admin_kubeconfig(), Command::new(&program));
+        command.env("SEEDBED_BACKUP_VOLUME", &volume);
+        let operator = Operator::start_as(&site.space, "earlier", &admin, &[], command)?;
         create(&site, format >= 2).await?;
         for (machine, owner, _) in MACHINES {
             boot(&mut site, machine, owner, "").await?;
@@ -55,6 +68,9 @@ fn capture() -> Result<()> {
         let workload = site.workload().await?;
         join(&site, &workload).await?;
         take_out(&site, &workload).await?;
+        if format >= saved::SINCE {
+            saved::capture_backup_and_move(&site.space, &program, &folder).await?;
+        }
         until("both etcd clusters", async || site.check_settled().await).await?;
         operator.stop().await?;
 

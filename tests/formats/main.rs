@@ -22,6 +22,7 @@ mod capture;
 mod chart;
 mod clusters;
 mod pki_folder;
+mod saved;
 mod site;
 
 use std::path::PathBuf;
