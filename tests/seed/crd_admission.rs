@@ -50,12 +50,25 @@ async fn the_api_server_takes_the_crds_and_keeps_their_rules() -> Result<()> {
     ensure!(failures.is_empty(), "{}", failures.join("\n"));
     a_version_goes_back_as_far_as_machines_run(&client).await?;
     bad_values::are_refused(&client).await?;
-    static_pods::are_valid(&client).await?;
-    patched_objects::are_valid(&client).await?;
     kubectl_shows_columns(&seed, &client).await?;
     kubectl_refuses_before_anything_is_stored(&seed)?;
     examples_are_accepted(&seed)?;
     Ok(())
+}
+
+/// What Seedbed refuses in patches is what the newest release refuses, so a ready-made API server will not do.
+#[tokio::test]
+async fn static_pods_and_patched_objects_are_valid() -> Result<()> {
+    let state = StateDir::for_test("valid-objects")?;
+    let options = Options {
+        controller_manager: false,
+        ..Options::default()
+    };
+    let seed = Seed::start(&state, options).await?;
+    let client = seed.client().await?;
+    install_with_client_side_apply(&seed, &client).await?;
+    static_pods::are_valid(&client).await?;
+    patched_objects::are_valid(&client).await
 }
 
 async fn a_version_goes_back_as_far_as_machines_run(client: &Client) -> Result<()> {
