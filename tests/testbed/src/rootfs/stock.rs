@@ -17,12 +17,12 @@ root=$1 line=$2
 shift 2
 mount -t proc proc "$root/proc"
 mount --rbind /dev "$root/dev"
-for place in rustup cargo seedbed target; do
+for place in rust cargo seedbed target; do
     mkdir -p "$root/$place"
     mount --bind "$1" "$root/$place"
     shift
 done
-exec chroot "$root" env -i PATH=/cargo/bin:/usr/bin CARGO_HOME=/cargo RUSTUP_HOME=/rustup CARGO_TARGET_DIR=/target \
+exec chroot "$root" env -i PATH=/rust/bin:/usr/bin CARGO_HOME=/cargo CARGO_TARGET_DIR=/target \
     CARGO_NET_OFFLINE=true sh -c "cd /seedbed && $line"
 "#;
 
@@ -67,23 +67,25 @@ fn with(part: &str) -> Result<PathBuf> {
 
 /// A command that runs a line of shell in the checkout, as seen from inside `root`.
 pub fn inside(root: &Path, line: &str) -> Result<Command> {
-    let home = |variable, folder| {
-        let given = std::env::var_os(variable).map(PathBuf::from);
-        given
-            .or_else(|| Some(std::env::home_dir()?.join(folder)))
-            .context("there is no home directory")
-    };
+    let crates = std::env::var_os("CARGO_HOME").map(PathBuf::from);
+    let crates = crates.or_else(|| Some(std::env::home_dir()?.join(".cargo")));
     let mut unshare = Command::new("unshare");
     unshare
         .args(["--mount", "sh", "-euc", IN_ROOT, "sh"])
         .arg(root)
         .arg(line);
-    unshare.args([
-        home("RUSTUP_HOME", ".rustup")?,
-        home("CARGO_HOME", ".cargo")?,
-    ]);
+    unshare.arg(in_checkout("rustc", &["--print", "sysroot"])?.trim());
+    unshare.arg(crates.context("there is no home directory")?);
     unshare.arg(checkout()).arg(target()?);
     Ok(unshare)
+}
+
+fn in_checkout(program: &str, arguments: &[&str]) -> Result<String> {
+    progress::output(
+        Command::new(program)
+            .args(arguments)
+            .current_dir(checkout()),
+    )
 }
 
 fn target() -> Result<PathBuf> {
@@ -96,14 +98,13 @@ fn target() -> Result<PathBuf> {
 pub fn program() -> Result<PathBuf> {
     // The root has no way to download these.
     let platform = format!("{}-unknown-linux-musl", std::env::consts::ARCH);
-    let in_checkout = |program: &str, arguments: &[&str]| {
-        progress::output(
-            Command::new(program)
-                .args(arguments)
-                .current_dir(checkout()),
-        )
-    };
-    in_checkout("rustup", &["target", "add", &platform])?;
+    let libraries = in_checkout(
+        "rustc",
+        &["--print", "target-libdir", "--target", &platform],
+    )?;
+    if !Path::new(libraries.trim()).exists() {
+        in_checkout("rustup", &["target", "add", &platform])?;
+    }
     in_checkout("cargo", &["fetch", "--locked"])?;
     let make = inside(&with("builder")?, "make build")?;
     progress::run(
