@@ -102,7 +102,7 @@ fn comes_up(state: &StateDir, vm: &Vm) -> Result<()> {
 /// A pod resolves the name of a Service and reaches it, and Seedbed says that all is well.
 fn serves(vm: &Vm) -> Result<()> {
     block_until("the Service", LIMIT, || {
-        let get = "kubectl exec client --request-timeout=60s -- wget -T 20 -qO- http://web/passwd";
+        let get = "kubectl exec client --request-timeout=60s -- curl -fsS -m 20 http://web/passwd";
         ensure!(run(vm, get)?.starts_with("root:"));
         Ok(())
     })?;
