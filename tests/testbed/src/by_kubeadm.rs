@@ -173,7 +173,7 @@ fn write_files(server: &Machine, index: usize, serving: usize, version: &str) ->
         );
     }
     let network = format!(
-        r#"{{"cniVersion": "1.0.0", "name": "pods", "plugins": [{{"type": "bridge", "isDefaultGateway": true, "ipMasq": true,
+        r#"{{"cniVersion": "1.0.0", "name": "pods", "plugins": [{{"type": "bridge", "isDefaultGateway": true,
             "ipam": {{"type": "host-local", "subnet": "10.244.{index}.0/24"}}}}]}}"#
     );
     let own = [
