@@ -244,7 +244,8 @@ pub fn is_issued_by(der: &[u8], ca_pem: &[u8]) -> bool {
 }
 
 /// The common name of the first certificate in a PEM text.
-pub(crate) fn common_name(pem: &[u8]) -> Option<String> {
+#[doc(hidden)]
+pub fn common_name(pem: &[u8]) -> Option<String> {
     let first = Certificate::bundle(pem)?.into_iter().next();
     first.map(|certificate| certificate.common_name)
 }

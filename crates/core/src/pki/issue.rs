@@ -68,11 +68,14 @@ pub enum IssueError {
 
 mod carry_out;
 mod certify;
+mod extend;
 mod pair;
 mod signer;
 
 pub use carry_out::{Issued, KeySettings, carry_out};
 pub use certify::certify;
+#[doc(hidden)]
+pub use extend::extend;
 use pair::pair;
 use signer::{Draft, Signer};
 

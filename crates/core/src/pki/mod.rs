@@ -28,7 +28,8 @@ pub mod problem;
 pub mod secret_names;
 pub mod state;
 
-pub(crate) use certificate::common_name;
+#[doc(hidden)]
+pub use certificate::common_name;
 #[doc(hidden)]
 pub use certificate::is_issued_by;
 pub use certificate::{

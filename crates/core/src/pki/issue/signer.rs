@@ -19,7 +19,7 @@ use crate::pki::key::PrivateKey;
 /// Position of the issuer in a `TBSCertificate`: after version, serial number and algorithm (RFC 5280, 4.1).
 const ISSUER: usize = 3;
 /// Position of the subject: after the issuer and the validity.
-const SUBJECT: usize = 5;
+pub(super) const SUBJECT: usize = 5;
 
 /// A CA that is ready to sign.
 pub(super) struct Signer {
