@@ -8,10 +8,11 @@
 //! static pods (`static_pods`) and notices a kubelet that does not start (`crash_loop`). `update` replaces the agent itself.
 //!
 //! That process also writes the files that may be anywhere (`host_files`), and reboots (`reboot`). `rejoin` starts a new etcd
-//! member on an old disk, `restore` founds etcd anew, `last_line` says why something has ended, and `virtual_ip` starts the process for a shared address.
+//! member on an old disk, `restore` founds etcd anew, `backups` keeps encrypted backups, `last_line` says why something has
+//! ended, and `virtual_ip` starts the process for a shared address.
 //!
-//! The agent never reveals the content of a file, writes only files of the machine config, and connects to nothing but
-//! the static pods of its machine. A new verb gets its route in `server`, a file of its own, and its type in `machine`, which the
+//! Apart from backups, the agent never reveals the content of a file and writes only files of the machine config. It connects to
+//! nothing but the static pods of its machine. A new verb gets its route in `server`, a file of its own, and its type in `machine`, which the
 //! operator shares. The operator also uses this crate's [`clock`] and HTTP server ([`listen`]).
 #![cfg_attr(
     test,
@@ -35,6 +36,7 @@ use seedbed_core::bounds;
 // Only machines run the rest.
 cfg_select! {
     target_os = "linux" => {
+        mod backups;
         mod changes;
         mod checkpoints;
         mod crash_loop;

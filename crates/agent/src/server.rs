@@ -10,8 +10,10 @@ use axum::body::Bytes;
 use axum::extract::{DefaultBodyLimit, Path, RawQuery, State};
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
-use axum::routing::{get, post, put};
+use axum::routing::{delete, get, post, put};
 use axum::{BoxError, Router};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 use tokio::net::TcpListener;
 use tokio::sync::{Mutex, Notify};
@@ -19,9 +21,11 @@ use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use crate::backups::{self, Place};
 use crate::bounds::Bound;
 use crate::changes::{ChangeError, read_once};
 use crate::clock::Clock;
+use crate::machine::backups::ROUTE as BACKUPS;
 use crate::machine::host::{HostChange, HostReport};
 use crate::machine::restore::ROUTE as RESTORE;
 use crate::machine::{AGENT_FOLDER, AGENT_STATE_FOLDER, Change, MIN_FREE_SPACE, MachineReport};
@@ -246,6 +250,12 @@ pub fn routes(agent: Arc<Agent>) -> Router {
             &format!("{RESTORE}/{{restore}}/{{offset}}"),
             put(put_snapshot),
         )
+        .route(BACKUPS, get(get_backups))
+        .route(&format!("{BACKUPS}/{{backup}}/{{file}}"), delete(delete_backup))
+        .route(
+            &format!("{BACKUPS}/{{backup}}/{{file}}/{{offset}}"),
+            get(get_piece).put(put_piece).post(post_end),
+        )
         .layer(DefaultBodyLimit::max(Bound::ChangeBytes.limit()))
         .route(
             "/v1/host-changes",
@@ -380,6 +390,39 @@ async fn put_snapshot(
     let received = agent.work(move |settings| restore::receive(settings, &restore, offset, &body));
     received.await.map_err(|error| refused(&error))?;
     Ok(StatusCode::NO_CONTENT)
+}
+
+async fn get_backups(State(agent): State<Arc<Agent>>) -> Result<String, (StatusCode, String)> {
+    let listed = agent.work(|settings| Ok::<_, io::Error>(serde_json::to_string(&backups::list(settings)?)?));
+    listed.await.map_err(|error| refused(&error))
+}
+
+/// A backup, one of its files, and an offset in that.
+type InBackup = Path<(String, String, u64)>;
+
+async fn get_piece(State(agent): State<Arc<Agent>>, Path((backup, file, offset)): InBackup) -> Result<String, (StatusCode, String)> {
+    at_place(agent, (backup, file), move |place| Ok(STANDARD.encode(place.read(offset)?))).await
+}
+
+async fn put_piece(State(agent): State<Arc<Agent>>, Path((backup, file, offset)): InBackup, body: Bytes) -> Result<(), (StatusCode, String)> {
+    at_place(agent, (backup, file), move |place| place.write(offset, &body)).await
+}
+
+async fn post_end(State(agent): State<Arc<Agent>>, Path((backup, file, size)): InBackup) -> Result<(), (StatusCode, String)> {
+    at_place(agent, (backup, file), move |place| place.complete(size)).await
+}
+
+async fn delete_backup(State(agent): State<Arc<Agent>>, Path(names): Path<(String, String)>) -> Result<(), (StatusCode, String)> {
+    at_place(agent, names, |place| Ok(place.delete()?)).await
+}
+
+async fn at_place<T: Send + 'static>(
+    agent: Arc<Agent>,
+    (backup, file): (String, String),
+    work: impl FnOnce(Place) -> Result<T, ChangeError> + Send + 'static,
+) -> Result<T, (StatusCode, String)> {
+    let done = agent.work(move |settings| work(Place::new(settings, &backup, &file)?));
+    done.await.map_err(|error| refused(&error))
 }
 
 type Response = Result<StatusCode, (StatusCode, String)>;

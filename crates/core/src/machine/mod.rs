@@ -11,6 +11,8 @@
 mod account;
 #[doc(hidden)]
 pub mod adopted;
+#[doc(hidden)]
+pub mod backups;
 mod change;
 mod content;
 mod deviation;
