@@ -19,9 +19,9 @@ pub use self::kinds::{Keyed, Versions};
 use super::{names, release};
 use crate::crd::Machine;
 use crate::domain::{Problem, ProblemReason, show};
-use crate::pki::is_issued_by;
 use crate::pki::secret_names::{self, CERTIFICATE};
 use crate::pki::state::SecretData;
+use crate::pki::{certificate_pins, is_issued_by};
 
 /// Value of [`names::LABEL_CONTENT`] on a copy.
 pub const CONTENT: &str = "kept";
@@ -257,6 +257,20 @@ pub fn certificate(ca: &Secret) -> Option<String> {
     String::from_utf8(ca.data.as_ref()?.get(CERTIFICATE)?.0.clone()).ok()
 }
 
+/// What tells a cluster from others with its name, by the Secret of one of its CAs: the hash of the first key that the CA has
+/// had. An annotation keeps it when the key is replaced.
+#[doc(hidden)]
+pub fn identity(ca: &Secret) -> Option<String> {
+    let of_key = || {
+        let pins = certificate_pins(certificate(ca)?.as_bytes())?;
+        Some(pins.first()?.rsplit(':').next()?.to_owned())
+    };
+    ca.annotations()
+        .get(names::ANNOTATION_IDENTITY)
+        .cloned()
+        .or_else(of_key)
+}
+
 pub fn is_machine_config(secret: &Secret) -> bool {
     content(secret) == names::CONTENT_MACHINE_CONFIG
 }
@@ -281,7 +295,9 @@ fn stripped(secret: &Secret) -> Option<Secret> {
     labels.retain(|key, _| key.starts_with("seedbed.dev/") || key == names::LABEL_CLUSTER_NAME);
     let mut annotations = secret.annotations().clone();
     annotations.retain(|key, _| {
-        PUBLISHED.contains(&&**key) || (release::is_released(secret) && RELEASED.contains(&&**key))
+        key == names::ANNOTATION_IDENTITY
+            || PUBLISHED.contains(&&**key)
+            || (release::is_released(secret) && RELEASED.contains(&&**key))
     });
     Some(Secret {
         metadata: ObjectMeta {

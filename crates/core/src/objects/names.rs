@@ -106,6 +106,10 @@ pub const ANNOTATION_RESTORING: &str = "seedbed.dev/restoring";
 pub const ANNOTATION_APPROVE: &str = "seedbed.dev/approve";
 /// Annotation on a ControlPlane: its machines get new certificates if theirs were issued before this time, RFC 3339.
 pub const ANNOTATION_RENEW: &str = "seedbed.dev/renew";
+/// Annotation on the Secret of a CA: the hash of its first key, which stays when the key is replaced.
+pub const ANNOTATION_IDENTITY: &str = "seedbed.dev/identity";
+/// Annotation on a ControlPlane or an EtcdCluster: when `seedbed backup now --output` has last taken a backup of it, RFC 3339.
+pub const ANNOTATION_BACKUP_DOWNLOADED: &str = "seedbed.dev/backup-downloaded";
 /// Annotation on an EtcdCluster that requests a backup whenever its value changes.
 pub const ANNOTATION_BACKUP_REQUESTED: &str = "seedbed.dev/backup-requested";
 /// Annotation with which a ControlPlane has its EtcdCluster backed up before this minor release, such as `v1.37`.

@@ -8,19 +8,23 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::crd::{
-    ControlPlane, ControlPlaneStatus, EtcdCluster, EtcdClusterStatus, KeptStatus, Machine, Profile,
-    PublishedVersions,
+    AddonStatus, ControlPlane, ControlPlaneStatus, EtcdCluster, EtcdClusterStatus, KeptStatus,
+    Machine, Profile, PublishedVersions,
 };
 use crate::objects::names;
 use crate::pki::Ca;
 
-/// What the status of a ControlPlane knows of releases. Without it, machines would get `spec.version` in one step.
+/// What the status of a ControlPlane knows of releases and addons. Without it, machines would get `spec.version` in one step,
+/// and addons would be applied again.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Versions {
     running: Option<String>,
     api_servers: Option<String>,
     published: Option<PublishedVersions>,
+    /// Those that have been applied.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    addons: Vec<AddonStatus>,
 }
 
 impl Versions {
@@ -138,10 +142,15 @@ impl Keyed for ControlPlane {
     }
 
     fn versions(&self) -> Versions {
+        let applied = |row: &AddonStatus| {
+            let (row, message) = (row.clone(), None);
+            row.hash.is_some().then_some(AddonStatus { message, ..row })
+        };
         let versions = self.status.as_ref().map(|status| Versions {
             running: status.version.clone(),
             api_servers: status.api_server_version.clone(),
             published: status.published.clone(),
+            addons: status.addons.iter().filter_map(applied).collect(),
         });
         versions.unwrap_or_default()
     }
@@ -159,6 +168,7 @@ impl Keyed for ControlPlane {
             version: versions.running,
             api_server_version: versions.api_servers,
             published: versions.published,
+            addons: versions.addons,
             ..ControlPlaneStatus::default()
         }
     }
