@@ -6,7 +6,7 @@
 
 use std::sync::atomic::Ordering;
 
-use kube::api::{Patch, PatchParams};
+use kube::api::{ListParams, Patch, PatchParams};
 use kube::core::PartialObjectMeta;
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
@@ -17,6 +17,7 @@ use super::etcd_cluster::serving_clusters;
 use crate::crd::{ControlPlane, EtcdCluster};
 use crate::kube_ext::call::{CallError, send, within};
 use crate::kube_ext::read::get_opt;
+use crate::machine::restore::Staging;
 use crate::objects::hold::Hold;
 use crate::objects::names;
 use crate::workload::client::CALL_DEADLINE;
@@ -45,9 +46,29 @@ pub(super) async fn restored(
         return Ok(None);
     };
     let serving = Box::pin(serving_clusters(&etcd, context)).await?;
+    if serving.is_empty() {
+        return Ok(is_bumped(&etcd, &api)
+            .await?
+            .then_some(Hold::RestoredElsewhere));
+    }
     let other = serving.iter().find(|id| id.to_string() != *recorded);
-    is_known.store(other.is_none() && !serving.is_empty(), Ordering::Relaxed);
+    is_known.store(other.is_none(), Ordering::Relaxed);
     Ok(other.copied().map(Hold::Restored))
+}
+
+/// Whether the API server's revision has leapt since the members last answered, as it does in a restore. If not, this is the
+/// recorded cluster, whose members may only be waiting for new certificates.
+async fn is_bumped(etcd: &EtcdCluster, api: &Api<EtcdCluster>) -> Result<bool, Error> {
+    let listed = api.list_metadata(&ListParams::default().limit(1)).await;
+    let now = listed
+        .map_err(Error::api("reading the revision"))?
+        .metadata
+        .resource_version;
+    let now = now.and_then(|text| text.parse::<i64>().ok());
+    let seen = etcd.status.as_ref().and_then(|status| status.revision);
+    Ok(now
+        .zip(seen)
+        .is_some_and(|(now, seen)| now.saturating_sub(seen) >= Staging::MARGIN))
 }
 
 /// The fence outside: holds the ControlPlane that the cluster behind `workload` has for itself, and so its EtcdCluster and its

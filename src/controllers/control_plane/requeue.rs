@@ -35,7 +35,7 @@ pub fn requeue(facts: &Facts<'_>, status: &ControlPlaneStatus, stable_for: Durat
 
 fn by_progress(facts: &Facts<'_>, status: &ControlPlaneStatus, stable_for: Duration) -> Duration {
     let (resolved, probed) = match facts.progress {
-        Progress::Paused(Hold::Restored(_)) => return SETTLED,
+        Progress::Paused(Hold::Restored(_) | Hold::RestoredElsewhere) => return SETTLED,
         Progress::Paused(_) => return Duration::from_secs(600),
         Progress::Invalid(_, problems) => return requeue_stalled(problems),
         Progress::Blocked(.., Blocked::Stalled(problems)) => return requeue_stalled(problems),

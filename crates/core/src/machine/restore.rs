@@ -46,12 +46,14 @@ pub struct Staging {
 }
 
 impl Staging {
+    /// The least by which a restore raises the revision.
+    pub const MARGIN: i64 = 1_000_000_000;
+
     /// How much to add to the `revision` of the source, so that every client finds its own compacted and lists again. The
     /// margin covers writes that nobody has recorded: eleven days of a thousand per second.
     pub fn bump(&self, revision: i64) -> i64 {
-        const MARGIN: i64 = 1_000_000_000;
         let behind = self.seen_revision.saturating_sub(revision).max(0);
-        behind.saturating_add(MARGIN)
+        behind.saturating_add(Self::MARGIN)
     }
 }
 

@@ -10,6 +10,9 @@ use crate::bounds::Bound;
 use crate::conditions::{Conditions, PAUSED, Reason};
 use crate::domain::{ClusterId, untrusted};
 
+const FINISH: &str = "let seedbed restore -f finish, or bring the cluster back from the seed that has restored it with seedbed \
+                      move --to-kubeconfig";
+
 /// A reason to write nothing but the status.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Hold {
@@ -21,6 +24,8 @@ pub enum Hold {
     Moved(String),
     /// The operator runs in this cluster, whose etcd has got this ID in a restore. Its objects are as old as the backup.
     Restored(ClusterId),
+    /// The same, but no recorded member answers, so that the new ID is unknown.
+    RestoredElsewhere,
 }
 
 impl Hold {
@@ -48,7 +53,7 @@ impl Hold {
         match self {
             Self::Paused => Reason::Paused,
             Self::Moving => Reason::Moving,
-            Self::Moved(_) | Self::Restored(_) => Reason::Moved,
+            Self::Moved(_) | Self::Restored(_) | Self::RestoredElsewhere => Reason::Moved,
         }
     }
 
@@ -64,9 +69,11 @@ impl Hold {
                 "the cluster has moved to {seed}; bring it back from there with seedbed move --to-kubeconfig. Only if that seed \
                  is gone, remove annotation {ANNOTATION_MOVED_TO}"
             ),
+            Self::RestoredElsewhere => format!(
+                "the etcd that this operator runs on was restored onto other machines; {FINISH}"
+            ),
             Self::Restored(id) => format!(
-                "the etcd that this operator runs on was restored from outside; bring the cluster back from that seed with \
-                 seedbed move --to-kubeconfig. Only if no other seed manages it, annotate its EtcdCluster: \
+                "the etcd that this operator runs on was restored from outside; {FINISH}. Only if no other seed manages it, annotate its EtcdCluster: \
                  {ANNOTATION_ACCEPT_CLUSTER}={id}"
             ),
         }
