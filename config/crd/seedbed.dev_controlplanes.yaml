@@ -335,6 +335,9 @@ spec:
               backup:
                 description: Backups of stacked etcd, with the keys that make them usable. Default none.
                 properties:
+                  machines:
+                    description: "`{}`: every machine that runs etcd keeps them, in `/var/lib/seedbed/agent/backups`. Needs agents."
+                    type: object
                   recipients:
                     description: "Who can decrypt the backups: public keys of age, as `age-keygen` prints them. Keep the identities outside the seed."
                     items:
@@ -435,8 +438,8 @@ spec:
                 - recipients
                 type: object
                 x-kubernetes-validations:
-                - message: s3 or volume must be given, and not both; keep one
-                  rule: has(self.s3) != has(self.volume)
+                - message: exactly one of machines, s3 and volume must be given; keep one
+                  rule: "[has(self.machines), has(self.s3), has(self.volume)].exists_one(given, given)"
               certificates:
                 description: "Certificates and keys. To use your own CAs, create the Secrets `<name>-ca`, `<name>-etcd`, `<name>-proxy` and\n`<name>-sa` before the ControlPlane. Further CAs after the first certificate of a `tls.crt` are trusted, too."
                 properties:
@@ -2006,6 +2009,10 @@ spec:
                     description: When it was taken, RFC 3339.
                     format: date-time
                     maxLength: 40
+                    type: string
+                  missingOn:
+                    description: "With `machines`: which of them lack the newest backup, and why."
+                    maxLength: 4096
                     type: string
                   next:
                     description: When the next one is due, RFC 3339.

@@ -11,23 +11,22 @@ use serde::{Deserialize, Serialize};
 
 use crate::bounds::Bound;
 use crate::domain::{sha256_hex, whole_seconds};
-use crate::pki::{certificate_pins, secret_names};
+use crate::objects::kept;
 
 /// Changes only if earlier releases would misread a backup. They ignore fields that they do not know.
 const FORMAT: u32 = 1;
 const TIME: &str = "%Y%m%d-%H%M%S";
 
-/// Which of the clusters that have had one name a backup belongs to: the start of a hash of the etcd CA's public key. That
-/// survives a restore and a move to another seed, unlike etcd's cluster ID and the UID of an object.
+/// Which of the clusters that have had one name a backup belongs to: the start of the [identity](kept::identity) in its etcd CA.
+/// That survives a restore and a move to another seed, unlike etcd's cluster ID and the UID of an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Owner(pub(super) u32);
 
 impl Owner {
     pub fn of(etcd_ca: &Secret) -> Option<Self> {
-        let pem = etcd_ca.data.as_ref()?.get(secret_names::CERTIFICATE)?;
-        let pins = certificate_pins(&pem.0)?;
-        let hash = pins.first()?.rsplit(':').next()?;
-        u32::from_str_radix(hash.get(..8)?, 16).ok().map(Self)
+        u32::from_str_radix(kept::identity(etcd_ca)?.get(..8)?, 16)
+            .ok()
+            .map(Self)
     }
 }
 

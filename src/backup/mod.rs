@@ -4,6 +4,7 @@
 //! without it there is no backup. When one is taken is decided in `controllers::backups`.
 
 mod error;
+mod machines;
 mod manifest;
 pub(crate) mod retention;
 mod s3;
@@ -14,6 +15,7 @@ pub(crate) mod tests;
 mod transfer;
 
 pub(crate) use error::Error;
+pub(crate) use machines::{Replica, Write};
 // For the fuzz target.
 pub use manifest::Manifest;
 pub(crate) use manifest::{Cause, File, Name, Origin, Owner};

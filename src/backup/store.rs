@@ -1,4 +1,4 @@
-//! The directory with the backups of one cluster, in a bucket or on a disk.
+//! The directory with the backups of one cluster, in a bucket, on a disk or on its machines.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -10,6 +10,7 @@ use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
 
 use super::error::Damage;
+use super::machines::{Machines, Replica};
 use super::{Cause, Credentials, Error, File, Manifest, Name, Owner, s3};
 use crate::bounds::Bound;
 use crate::domain::show;
@@ -33,6 +34,7 @@ pub(crate) struct Store {
 enum Place {
     Bucket(Bucket),
     Disk(PathBuf),
+    Machines(Machines),
 }
 
 /// What a list shows of a backup, or of the remains of one.
@@ -102,6 +104,41 @@ impl Store {
         })
     }
 
+    /// The backups on these machines.
+    pub fn machines(replicas: Vec<Arc<dyn Replica>>, cluster: &str) -> Self {
+        let machines = Machines::new(replicas);
+        Self {
+            objects: Arc::new(machines.clone()),
+            directory: Path::default(),
+            place: Arc::new(Place::Machines(machines)),
+            // They follow a cluster that moves to another namespace.
+            namespace: None,
+            cluster: cluster.to_owned(),
+            owner: None,
+        }
+    }
+
+    /// The stores that each have a copy of their own: one for each machine, or else just this one.
+    pub fn copies(&self) -> Vec<Self> {
+        let Place::Machines(machines) = &*self.place else {
+            return vec![self.clone()];
+        };
+        let alone = |one: Machines| Self {
+            objects: Arc::new(one.clone()),
+            place: Arc::new(Place::Machines(one)),
+            ..self.clone()
+        };
+        machines.each().map(alone).collect()
+    }
+
+    /// Copies a backup to the machines that lack it. Returns which ones still do, and why.
+    pub async fn spread(&self, manifest: &Manifest) -> Result<Option<String>, Error> {
+        match &*self.place {
+            Place::Machines(machines) => machines.spread(self, manifest).await,
+            _ => Ok(None),
+        }
+    }
+
     /// The same store, in which backups of earlier or later clusters with this name are foreign.
     pub fn of(self, owner: Option<Owner>) -> Self {
         Self { owner, ..self }
@@ -112,6 +149,7 @@ impl Store {
         match &*self.place {
             Place::Bucket(bucket) => format!("s3://{}/{}", bucket.name, self.directory),
             Place::Disk(path) => path.display().to_string(),
+            Place::Machines(machines) => machines.to_string(),
         }
     }
 
@@ -126,6 +164,7 @@ impl Store {
         Error::Store(match &*self.place {
             Place::Bucket(bucket) => s3::explained(error, bucket),
             Place::Disk(path) => format!("{}: {}", path.display(), s3::innermost(error)),
+            Place::Machines(_) => s3::innermost(error),
         })
     }
 
@@ -217,11 +256,15 @@ impl Store {
 
     /// Every backup, newest first: its manifest, or why it cannot be trusted.
     pub async fn entries(&self) -> Result<Vec<(Name, Result<Manifest, Damage>)>, Error> {
-        let folders = self
-            .folders()
-            .await?
-            .into_iter()
-            .filter(Folder::has_manifest);
+        let mut folders = self.folders().await?;
+        folders.retain(Folder::has_manifest);
+        self.described(folders).await
+    }
+
+    async fn described(
+        &self,
+        folders: Vec<Folder>,
+    ) -> Result<Vec<(Name, Result<Manifest, Damage>)>, Error> {
         let read = stream::iter(folders).map(|folder| async move {
             match self.manifest(&folder).await {
                 Err(Error::Damaged(name, damage)) => Ok((name, Err(damage))),
@@ -253,6 +296,18 @@ impl Store {
             }
         }
         Err(Error::Empty(self.location()))
+    }
+
+    /// The newest backup from before an upgrade, and the newest from before a restore. `folders` are newest first.
+    pub async fn safeguards(&self, folders: &[Folder]) -> Result<Vec<Name>, Error> {
+        let whole = folders.iter().filter(|one| one.is_whole()).cloned();
+        let entries = self.described(whole.collect()).await?;
+        let manifests = || entries.iter().filter_map(|(_, entry)| entry.as_ref().ok());
+        let newest = |cause| manifests().find(|one| one.origin.cause == cause);
+        let found = [Cause::Upgrade, Cause::Restore]
+            .into_iter()
+            .filter_map(newest);
+        Ok(found.map(|one| one.name).collect())
     }
 
     /// Deletes a backup, or what there is of it.

@@ -163,6 +163,52 @@ async fn the_latest_is_the_newest_of_this_cluster_that_no_restore_has_taken() {
 }
 
 #[tokio::test]
+async fn the_newest_backups_from_before_an_upgrade_and_a_restore_are_safeguards() {
+    let disk = Disk::new();
+    let causes = [
+        Cause::Upgrade,
+        Cause::Restore,
+        Cause::Upgrade,
+        Cause::Schedule,
+    ];
+    for (minutes, cause) in (0..).zip(causes) {
+        disk.write(name(minutes, OURS), cause, &snapshot(2), true)
+            .await
+            .unwrap();
+    }
+    let folders = disk.store.folders().await.unwrap();
+    assert_eq!(
+        disk.store.safeguards(&folders).await.unwrap(),
+        [name(2, OURS), name(1, OURS)]
+    );
+}
+
+#[test]
+fn backups_stay_those_of_a_cluster_whose_ca_gets_another_key() {
+    let ca = |annotations: serde_json::Value| {
+        let (algorithm, day) = (
+            crate::crd::KeyAlgorithm::EcdsaP256,
+            std::time::Duration::from_hours(24),
+        );
+        let pair =
+            crate::pki::issue::issue_ca(crate::pki::Ca::Etcd, algorithm, day, name(0, OURS).time)
+                .unwrap();
+        let pem = k8s_openapi::ByteString(pair.certificate_pem.into());
+        serde_json::from_value(
+            json!({"metadata": {"annotations": annotations}, "data": {"tls.crt": pem}}),
+        )
+        .unwrap()
+    };
+    let first = ca(json!({}));
+    let identity = crate::objects::kept::identity(&first).unwrap();
+    assert_eq!(
+        Owner::of(&ca(json!({"seedbed.dev/identity": identity}))),
+        Owner::of(&first)
+    );
+    assert_ne!(Owner::of(&ca(json!({}))), Owner::of(&first));
+}
+
+#[tokio::test]
 async fn a_failed_backup_leaves_nothing() {
     let (disk, whole) = (Disk::new(), snapshot(12_000));
     for (content, leads) in [

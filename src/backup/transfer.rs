@@ -130,12 +130,13 @@ impl Store {
         Ok(digests)
     }
 
-    /// The snapshot or the capsule as it is stored, checked against the manifest.
+    /// A file as it is stored, checked against the manifest.
     pub fn sealed(&self, manifest: &Manifest, file: File) -> Content {
         let (store, name) = (self.clone(), manifest.name);
         let expected = match file {
             File::Capsule => manifest.capsule.clone(),
-            _ => manifest.snapshot.clone(),
+            File::Snapshot => manifest.snapshot.clone(),
+            File::Manifest => return stream::iter([Ok(manifest.to_json().into())]).boxed(),
         };
         produced(move |out| async move {
             let damaged = |damage| Error::Damaged(name, damage);

@@ -23,7 +23,7 @@ pub mod control_plane;
 mod dialer;
 pub mod error;
 pub mod etcd_cluster;
-mod etcd_restore;
+pub(crate) mod etcd_restore;
 mod fair_limit;
 mod kept;
 mod known_pools;

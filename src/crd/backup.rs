@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::rules;
 
-/// Backups of etcd with the cluster's keys, specs and ledger. Set either `s3` or `volume`.
+/// Backups of etcd with the cluster's keys, specs and ledger. Set one of `machines`, `s3` and `volume`.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = rules::one_store())]
@@ -20,6 +20,9 @@ pub struct Backup {
     #[schemars(length(min = 1, max = 64))]
     #[x_kube(validation = rules::time_zone())]
     pub time_zone: Option<String>,
+    /// `{}`: every machine that runs etcd keeps them, in `/var/lib/seedbed/agent/backups`. Needs agents.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub machines: Option<BackupMachines>,
     /// A bucket of S3, or of a server with its protocol.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub s3: Option<BackupS3>,
@@ -34,6 +37,10 @@ pub struct Backup {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<BackupRetention>,
 }
+
+/// The machines that run etcd. Has no settings.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
+pub struct BackupMachines {}
 
 /// A bucket. Backups go to `<prefix>/<namespace>/<name>/` in it.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
@@ -120,6 +127,10 @@ pub struct BackupStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 4096))]
     pub failure: Option<String>,
+    /// With `machines`: which of them lack the newest backup, and why.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 4096))]
+    pub missing_on: Option<String>,
     /// Why old backups were not deleted after the last one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 4096))]

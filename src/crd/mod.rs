@@ -29,7 +29,7 @@ mod worker_rollout;
 
 pub use addon::{Addon, AddonPolicy, AddonStatus};
 pub use agent::Agent;
-pub use backup::{Backup, BackupRetention, BackupS3, BackupStatus, BackupVolume};
+pub use backup::{Backup, BackupMachines, BackupRetention, BackupS3, BackupStatus, BackupVolume};
 pub use check::Check;
 pub use common::*;
 pub use control_plane::*;

@@ -1,9 +1,10 @@
 //! Backups and upkeep of an EtcdCluster: work that takes longer than a reconcile may.
 //!
 //! The cluster's reconcile starts at most one job at a time, so a backup never runs beside a defragmentation, and reports what
-//! the last one has found. `plan` decides; `take` and `upkeep` are the jobs; `turns` shares the operator among tenants. Nothing
-//! here is a record: a new operator reads the store and asks the members again.
+//! the last one has found. `plan` decides; `take` and `upkeep` are the jobs; `turns` shares the operator among tenants; `agents`
+//! reaches the store on machines. Nothing here is a record: a new operator reads the store and asks the members again.
 
+mod agents;
 mod chores;
 mod plan;
 mod take;
@@ -19,9 +20,8 @@ pub(crate) use self::chores::Chores;
 pub(crate) use self::plan::{
     awaited, in_words, set_condition, upgrade_of_control_plane, upgrade_of_etcd, why_idle,
 };
-use super::context::{Context, ObjectContext};
-use super::error::Stop;
-use super::etcd_cluster::memory::Memory as EtcdMemory;
+use super::context::Context;
+use super::dialer::Dialer;
 use crate::backup::{Cause, Error, Manifest, Store};
 use crate::crd::EtcdCluster;
 use crate::domain::client_url;
@@ -32,14 +32,30 @@ use crate::objects::ledger;
 use crate::runtime::clock::Clock;
 use crate::runtime::lease::Fence;
 
-/// What a job needs, which outlives the reconcile that has started it.
+/// The ways to the seed and to machines, which outlive the reconcile that starts a job.
+struct Reach {
+    client: Client,
+    dialer: Arc<dyn Dialer>,
+    clock: Clock,
+    may_write: Fence,
+}
+
+impl Reach {
+    fn new(context: &Context) -> Self {
+        Self {
+            client: context.client.clone(),
+            dialer: Arc::clone(context.dialer()),
+            clock: context.clock.clone(),
+            may_write: context.leadership.fence(),
+        }
+    }
+}
+
 struct Job {
     cluster: EtcdCluster,
     etcd: Arc<dyn EtcdApi>,
-    client: Client,
+    reach: Reach,
     events: Events,
-    clock: Clock,
-    may_write: Fence,
 }
 
 impl Job {
@@ -47,10 +63,8 @@ impl Job {
         Self {
             cluster: cluster.clone(),
             etcd,
-            client: context.client.clone(),
+            reach: Reach::new(context),
             events: context.events.clone(),
-            clock: context.clock.clone(),
-            may_write: context.leadership.fence(),
         }
     }
 
@@ -79,7 +93,7 @@ impl Job {
 
     /// The cluster as it is stored now, if it is still to be looked after.
     async fn live(&self) -> Result<EtcdCluster, Error> {
-        let api = take::api::<EtcdCluster>(&self.client, &self.cluster);
+        let api = take::api::<EtcdCluster>(&self.reach.client, &self.cluster);
         let found = crate::kube_ext::read::get(&api, &self.cluster.name_any()).await;
         let found = found.map_err(take::seed("the EtcdCluster"))?;
         let is_gone =
@@ -104,7 +118,7 @@ pub(crate) async fn store(
     let Some(spec) = &cluster.spec.backup else {
         return Ok(None);
     };
-    let (store, ..) = take::open(&context.client, cluster, spec).await?;
+    let (store, ..) = take::open(&Reach::new(context), cluster, spec).await?;
     Ok(Some(store))
 }
 
@@ -116,18 +130,13 @@ pub(crate) async fn store(
 pub(crate) async fn before_restore(
     context: &Context,
     cluster: &EtcdCluster,
+    etcd: Arc<dyn EtcdApi>,
 ) -> Result<Option<Manifest>, Error> {
     let Some(spec) = &cluster.spec.backup else {
         return Ok(None);
     };
-    let memory = EtcdMemory::default();
-    let etcd = ObjectContext::new(context, &memory).connect(cluster).await;
-    let etcd = etcd.map_err(|stop| match stop {
-        Stop::At(why) => Error::Cluster(why),
-        Stop::Failed(error) => Error::Cluster(error.to_string()),
-    })?;
     let job = Job::new(cluster, etcd, context);
-    let opened = take::open(&job.client, cluster, spec).await?;
+    let opened = take::open(&job.reach, cluster, spec).await?;
     let folders = opened.0.folders().await?;
     Box::pin(job.take(cluster, &opened, &folders, Cause::Restore))
         .await

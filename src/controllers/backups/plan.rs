@@ -14,7 +14,7 @@ use crate::etcd::Space;
 use crate::membership::{AlarmKind, Answer, MemberHealth, MemberView, MemberViews, health};
 use crate::objects::etcd_cluster::owner;
 use crate::objects::hold::Hold;
-use crate::objects::names;
+use crate::objects::{ledger, names};
 use crate::resolve::backup::{Policy, resolve};
 use crate::resolve::control_plane::known_version;
 use crate::versions::etcd_minor;
@@ -58,6 +58,8 @@ pub struct Order {
     pub spec: crd::Backup,
     /// The cluster's ID, which a restore changes.
     pub cluster_id: Option<String>,
+    /// Names and addresses of the machines that keep the backups, if any do.
+    pub holders: Vec<(String, String)>,
     /// A request that has had no answer.
     pub request: Option<String>,
     /// An upgrade that has had no backup.
@@ -164,8 +166,14 @@ fn order(
 ) -> Option<Order> {
     let row = stored_row(cluster).cloned().unwrap_or_default();
     let request = annotation(cluster, names::ANNOTATION_BACKUP_REQUESTED);
+    let spec = cluster.spec.backup.clone()?;
     let order = Order {
-        spec: cluster.spec.backup.clone()?,
+        holders: spec
+            .machines
+            .as_ref()
+            .map(|_| holders(cluster))
+            .unwrap_or_default(),
+        spec,
         cluster_id: cluster.status.as_ref()?.cluster_id.clone(),
         request: request.filter(|request| row.request.as_ref() != Some(request)),
         upgrade: upgrade_of_etcd(cluster).filter(|to| row.before_upgrade.as_ref() != Some(to)),
@@ -177,6 +185,8 @@ fn order(
     let next = row.next.and_then(|next| next.parse::<Timestamp>().ok());
     let is_wanted = order.upgrade.is_some()
         || last.cluster_id != order.cluster_id
+        || last.holders != order.holders
+        || (row.missing_on.is_some() && waited >= 3 * PAUSE)
         || next.is_none_or(|next| next <= wall);
     let is_time = match history.failures {
         0 => {
@@ -188,6 +198,24 @@ fn order(
     };
     (is_time || waited >= PERIOD || last.spec != order.spec || order.request.is_some())
         .then_some(order)
+}
+
+/// Names and addresses of the machines whose members have started.
+pub fn holders(cluster: &EtcdCluster) -> Vec<(String, String)> {
+    let ledger = ledger::founded(Some(cluster));
+    let has_started = |name: &str| {
+        ledger
+            .and_then(|ledger| ledger::slot(ledger, name))
+            .is_some_and(|slot| slot.started)
+    };
+    let machines = cluster
+        .spec
+        .machines
+        .iter()
+        .filter(|one| has_started(&one.name));
+    machines
+        .map(|one| (one.name.clone(), one.address.clone()))
+        .collect()
 }
 
 /// Why a backup is to be taken now, if the store has this one as its newest.
@@ -272,12 +300,17 @@ pub fn set_condition(
             ),
         ),
         (None, Some(_)) => {
-            let undeleted = row.retention_failure.as_ref();
+            let missing = row
+                .missing_on
+                .iter()
+                .map(|why| format!("the newest is missing on {why}"));
+            let undeleted = row
+                .retention_failure
+                .iter()
+                .map(|why| format!("old backups are not deleted: {why}"));
             (
                 Reason::AsDesired,
-                undeleted
-                    .map(|why| format!("old backups are not deleted: {why}"))
-                    .unwrap_or_default(),
+                missing.chain(undeleted).collect::<Vec<_>>().join("; "),
             )
         }
     };

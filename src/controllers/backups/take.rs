@@ -6,11 +6,12 @@ use futures::{StreamExt, TryStreamExt, stream};
 use jiff::SignedDuration;
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::Secret;
+use kube::api::PostParams;
 use kube::{Api, Client, Resource, ResourceExt};
 use zeroize::Zeroizing;
 
 use super::plan::{self, Order, Outcome};
-use super::{Job, endpoint, turns};
+use super::{Job, Reach, agents, endpoint, turns};
 use crate::backup::{
     Cause, Credentials, Error, Folder, Manifest, Name, Origin, Owner, Store, retention, within,
 };
@@ -21,7 +22,10 @@ use crate::controllers::write_status::count;
 use crate::crd::{self, BackupStatus, EtcdCluster};
 use crate::domain::{rfc3339, untrusted};
 use crate::kube_ext::call::reason;
+use crate::kube_ext::owner::controller_of;
 use crate::kube_ext::read::get_opt;
+use crate::objects::kept;
+use crate::objects::names::ANNOTATION_IDENTITY;
 use crate::pki::{Ca, secret_names};
 use crate::resolve::backup::{Bucket, Policy, resolve};
 
@@ -47,16 +51,23 @@ pub fn seed(what: &str) -> impl FnOnce(kube::Error) -> Error {
 
 /// Opens the store with the credentials as they are now.
 pub async fn open(
-    client: &Client,
+    reach: &Reach,
     cluster: &EtcdCluster,
     spec: &crd::Backup,
 ) -> Result<Opened, Error> {
-    let (policy, secrets) = (resolve(spec)?, api::<Secret>(client, cluster));
+    let (policy, secrets) = (resolve(spec)?, api::<Secret>(&reach.client, cluster));
     let (namespace, name) = (cluster.namespace().unwrap_or_default(), cluster.name_any());
     let ca = secret_names::ca(&name, Ca::Etcd);
     let found = get_opt(&secrets, &ca).await.map_err(seed("the etcd CA"))?;
     let owner = found.as_ref().and_then(Owner::of);
     let owner = owner.ok_or_else(|| Error::Cluster(format!("there is no CA in Secret {ca}")))?;
+    if let Some(found) = found {
+        record_identity(&secrets, found).await;
+    }
+    if spec.machines.is_some() {
+        let store = Store::machines(agents::replicas(reach, cluster).await?, &name);
+        return Ok((store.of(Some(owner)), policy, owner));
+    }
     let credentials = match &policy.bucket {
         Some(bucket) => Some((
             bucket.clone(),
@@ -71,6 +82,19 @@ pub async fn open(
     });
     let store = opening.await.map_err(std::io::Error::other)??;
     Ok((store.of(Some(owner)), policy, owner))
+}
+
+/// Writes down the identity that backups go by, unless the CA is the user's. The next job tries again.
+async fn record_identity(secrets: &Api<Secret>, mut ca: Secret) {
+    let is_due = controller_of(&ca.metadata).is_some()
+        && !ca.annotations().contains_key(ANNOTATION_IDENTITY);
+    if let Some(identity) = kept::identity(&ca).filter(|_| is_due) {
+        ca.annotations_mut()
+            .insert(ANNOTATION_IDENTITY.to_owned(), identity);
+        let _ = secrets
+            .replace(&ca.name_any(), &PostParams::default(), &ca)
+            .await;
+    }
 }
 
 async fn credentials(
@@ -139,10 +163,14 @@ impl Job {
     }
 
     async fn carry_out(&self, order: &Order, row: &mut BackupStatus) -> Result<(), Error> {
-        let opened = open(&self.client, &self.cluster, &order.spec).await?;
+        if order.spec.machines.is_some() && order.holders.is_empty() && order.request.is_none() {
+            return Ok(());
+        }
+        let opened = open(&self.reach, &self.cluster, &order.spec).await?;
         let (store, policy, _) = &opened;
         let (folders, newest) = self.survey(&opened, order, row).await?;
-        let Some(cause) = plan::cause(order, policy, newest.as_ref(), self.clock.now()) else {
+        let Some(cause) = plan::cause(order, policy, newest.as_ref(), self.reach.clock.now())
+        else {
             return Ok(());
         };
         let cluster = self.live().await?;
@@ -159,11 +187,15 @@ impl Job {
                 "{location} has taken backup {new}, and does not have it; see its log"
             )));
         }
-        let expired = retention::expired(&folders, new, policy.retention, &policy.zone);
+        let mut expired = retention::expired(&folders, new, policy.retention, &policy.zone);
+        if !expired.is_empty() {
+            let kept = store.safeguards(&folders).await?;
+            expired.retain(|name| !kept.contains(name));
+        }
         let deleted = stream::iter(expired.clone())
             .map(Ok)
             .try_for_each_concurrent(4, |name| async move {
-                match (self.may_write)() {
+                match (self.reach.may_write)() {
                     true => store.delete(name).await,
                     false => Ok(()),
                 }
@@ -182,7 +214,7 @@ impl Job {
         order: &Order,
         row: &mut BackupStatus,
     ) -> Result<(Vec<Folder>, Option<Manifest>), Error> {
-        let (folders, now) = (store.folders().await?, self.clock.now());
+        let (folders, now) = (store.folders().await?, self.reach.clock.now());
         let is_own = |folder: &&Folder| {
             folder.is_whole()
                 && store.is_own(folder.name)
@@ -200,6 +232,13 @@ impl Job {
             }
         }
         let found = newest.as_ref();
+        row.missing_on = match found {
+            Some(found) => store
+                .spread(found)
+                .await?
+                .map(|why| untrusted(&why, Bound::RowMessage.limit())),
+            None => None,
+        };
         row.last = found.map(|found| found.name.to_string());
         row.last_time = found.map(|found| rfc3339(found.time()));
         row.revision = found.map(|found| found.origin.revision);
@@ -234,7 +273,7 @@ impl Job {
                 view.name
             )));
         }
-        let capsule = Box::pin(Capsule::gather(&self.client, cluster)).await;
+        let capsule = Box::pin(Capsule::gather(&self.reach.client, cluster)).await;
         let capsule =
             capsule.map_err(|error| Error::Cluster(format!("cannot gather the keys: {error}")))?;
         let capsule = Zeroizing::new(capsule.to_bytes());
@@ -247,13 +286,13 @@ impl Job {
             revision: self.etcd.space(&member).await?.revision,
             recipients: policy.recipients.clone(),
         };
-        let mut name = Name::new(self.clock.now(), *owner);
+        let mut name = Name::new(self.reach.clock.now(), *owner);
         while folders.iter().any(|folder| folder.name == name) {
             name.time += SignedDuration::from_secs(1);
         }
         let snapshot = self.etcd.snapshot(&member);
         let manifest = store
-            .write((name, origin), &capsule, snapshot, &self.may_write)
+            .write((name, origin), &capsule, snapshot, &self.reach.may_write)
             .await?;
         let (size, revision) = (plan::in_words(manifest.bytes()), manifest.origin.revision);
         let note = format!(

@@ -48,7 +48,7 @@ impl Job {
         let views = self.views(&self.cluster).await;
         let cluster = self.live().await.ok()?;
         if let Some(name) = owner(&cluster) {
-            let api = take::api::<Guarded<ControlPlane>>(&self.client, &cluster);
+            let api = take::api::<Guarded<ControlPlane>>(&self.reach.client, &cluster);
             let object = api.get(name).await.ok()?.object.ok()?;
             if plan::is_rolling(object.status.as_ref()?.rollout.as_ref()) {
                 return None;

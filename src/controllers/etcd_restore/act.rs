@@ -1,10 +1,10 @@
 //! Takes the steps of a restore. Each may be repeated.
 
-use futures::future::try_join_all;
 use kube::api::PostParams;
 use kube::{Api, ResourceExt};
 
 use super::observe::Observed;
+use super::orders::{order, prefixes, tidy};
 use super::plan::{new_ids, token};
 use super::status::Progress;
 use super::{IDLE, WAITING, source, steps};
@@ -14,40 +14,11 @@ use crate::controllers::etcd_cluster::plan::restored::refounded;
 use crate::controllers::etcd_cluster::probe::endpoint;
 use crate::controllers::write_status::{Fence, write_status};
 use crate::crd::{EtcdCluster, RestoreMachine, RestorePlan};
-use crate::domain::{Keyspace, peer_url};
-use crate::machine::restore::{ROUTE, RestoreOrder, RestoreTask, Staging};
-use crate::manifests::ArgOwner;
-use crate::objects::{ledger, names};
+use crate::domain::peer_url;
+use crate::machine::restore::{RestoreTask, Staging};
+use crate::objects::names;
 
 type Done = Result<(), Stop<String>>;
-
-/// Asks the agent of a machine for a task, on the member that it has just reported.
-pub async fn order(observed: &Observed<'_>, machine: &str, task: RestoreTask) -> Done {
-    let seen = observed.machines.iter().find(|seen| seen.name == machine);
-    let member = seen.and_then(|seen| seen.report.as_ref().ok()?.member.clone());
-    let (Some(seen), Some(member)) = (seen, member) else {
-        return Err(Error::Bug(format!("{machine} has reported no member")).into());
-    };
-    let order = RestoreOrder {
-        restore: observed.restore.uid().unwrap_or_default(),
-        member,
-        task,
-    };
-    let body = serde_json::to_vec(&order).map_err(|error| Error::Bug(error.to_string()))?;
-    let answer = observed
-        .call(&seen.address, http::Request::post(ROUTE).body(body))
-        .await;
-    answer
-        .map(drop)
-        .map_err(|why| Stop::At(format!("{machine}: {why}")))
-}
-
-pub async fn stop(observed: &Observed<'_>, machines: &[String]) -> Done {
-    let orders = machines
-        .iter()
-        .map(|machine| order(observed, machine, RestoreTask::Stop));
-    try_join_all(orders).await.map(drop)
-}
 
 /// Stops lost machines that come back with their old data, before two of them can form a quorum.
 pub async fn stop_returned(observed: &Observed<'_>, plan: &RestorePlan) -> Progress {
@@ -105,7 +76,9 @@ pub async fn stage(observed: &Observed<'_>, plan: &RestorePlan, founder: &Restor
         token: token(observed.restore),
         seen_revision: seen.unwrap_or_default(),
     };
-    order(observed, &founder.name, RestoreTask::Stage(staging)).await
+    order(observed, &founder.name, RestoreTask::Stage(staging))
+        .await
+        .map_err(Stop::At)
 }
 
 /// Writes the new cluster into the status of the EtcdCluster, whose controller copies it into the ledger ConfigMap.
@@ -125,43 +98,15 @@ pub async fn record(observed: &Observed<'_>, plan: &RestorePlan, founder: &Resto
     Ok(())
 }
 
-/// Disarms the alarms of old members, which came with the data. After a backup, also deletes all bootstrap tokens, because any of
-/// them may have been revoked since. NodePools create those again that they need.
+/// Removes what must not come back with old data.
 pub async fn finish(observed: &Observed<'_>, founder: &RestoreMachine) -> Done {
     let etcd = observed.context.connect(&observed.cluster).await?;
-    let member = endpoint(&peer_url(&founder.address));
-    let failed = |error: crate::etcd::EtcdError| Stop::At(error.to_string());
-    etcd.disarm_all(&member).await.map_err(failed)?;
-    let Some(backup) = &observed.restore.spec.source.backup else {
-        return Ok(());
-    };
-    for prefix in prefixes(observed) {
-        let tokens = format!(
-            "{}/secrets/kube-system/bootstrap-token-",
-            prefix.trim_end_matches('/')
-        );
-        etcd.delete_prefix(&member, &tokens).await.map_err(failed)?;
+    let backup = observed.restore.spec.source.backup.as_ref();
+    let prefixes = backup.map(|_| prefixes(&observed.cluster, observed.control_plane.as_ref()));
+    let tidied = tidy(&*etcd, &endpoint(&peer_url(&founder.address)), prefixes).await;
+    tidied.map_err(|error| Stop::At(error.to_string()))?;
+    if let Some(backup) = backup {
+        source::forget_identity(observed, backup).await?;
     }
-    Ok(source::forget_identity(observed, backup).await?)
-}
-
-/// `--etcd-prefix` of every control plane that uses the cluster.
-fn prefixes(observed: &Observed<'_>) -> Vec<String> {
-    let api_server = observed
-        .control_plane
-        .as_ref()
-        .and_then(|of| of.spec.api_server.as_ref());
-    let arguments = api_server
-        .into_iter()
-        .flat_map(|of| of.extra_args.iter().flatten());
-    let own =
-        arguments.filter(|argument| ArgOwner::ApiServer.flag_name(&argument.name) == "etcd-prefix");
-    let own = own.map(|argument| format!("/{}", argument.value.trim_start_matches('/')));
-    let shared = ledger::founded(Some(&observed.cluster))
-        .into_iter()
-        .flat_map(|of| &of.keyspaces);
-    let shared = shared.map(|keyspace| keyspace.prefix.clone());
-    own.chain(shared)
-        .chain([Keyspace::without_prefix().prefix])
-        .collect()
+    Ok(())
 }

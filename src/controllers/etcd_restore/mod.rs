@@ -2,14 +2,16 @@
 //! join it as learners, like any machine whose member was removed.
 //!
 //! `plan` proposes what a person approves, and `steps` says what is next after that. Both are pure. Each step is derived from
-//! what the seed and the agents have stored, so that any of them may die at any point.
+//! what the seed and the agents have stored, so that any of them may die at any point. `seedbed restore -f` shares both, and
+//! `orders`.
 
 mod act;
 mod observe;
-mod plan;
+pub(crate) mod orders;
+pub(crate) mod plan;
 mod source;
 mod status;
-mod steps;
+pub(crate) mod steps;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -70,6 +72,9 @@ async fn propose(
     before: Option<&RestorePlan>,
 ) -> Result<Progress, Stop<String>> {
     let restore = observed.restore;
+    if let Some(backup) = &restore.spec.source.backup {
+        source::expire_identity(observed, backup).await?;
+    }
     observe::check_turn(observed).await?;
     let source = match &restore.spec.source.backup {
         None => Source::Survivors,
@@ -91,7 +96,7 @@ async fn propose(
         Proposal::Inspect { due, failure } => {
             for machine in due {
                 // An agent that has not taken the order gets it again.
-                let _ = act::order(observed, &machine, RestoreTask::Inspect).await;
+                let _ = orders::order(observed, &machine, RestoreTask::Inspect).await;
             }
             Ok(failure.map_or(Progress::Inspecting, |why| Progress::Held(why, FAILED)))
         }
@@ -117,9 +122,11 @@ async fn go_on(observed: &Observed<'_>, plan: &RestorePlan) -> Result<Progress, 
         Step::Release => act::hold(observed, false).await,
         Step::Stage => act::stage(observed, plan, facts.founder).await,
         Step::BackUp => return Ok(Progress::Prepared(source::back_up(observed).await)),
-        Step::Stop(machines) => act::stop(observed, machines).await,
+        Step::Stop(machines) => orders::stop(observed, machines).await.map_err(Stop::At),
         Step::Record => act::record(observed, plan, facts.founder).await,
-        Step::Start => act::order(observed, &facts.founder.name, RestoreTask::Start).await,
+        Step::Start => orders::order(observed, &facts.founder.name, RestoreTask::Start)
+            .await
+            .map_err(Stop::At),
         Step::Finish => match act::finish(observed, facts.founder).await {
             Ok(()) => return Ok(Progress::Completed),
             failed => failed,

@@ -6,6 +6,7 @@ use futures::future::join_all;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 
+use super::orders::Agents;
 use super::plan::{Seen, founder, new_ids, token};
 use super::steps::Facts;
 use crate::controllers::error::{Error, Stop};
@@ -188,7 +189,7 @@ impl Observed<'_> {
             .flat_map(ledger::members);
         let member = members.find(|member| member.slot.machine == name);
         let is_reused = peers && report.is_err() && self.runs_other_etcd(&address).await;
-        Seen {
+        let seen = Seen {
             has_started: member.as_ref().is_some_and(|member| member.slot.started),
             member: member.map(|member| member.name),
             runs_etcd: (clients || peers) && !is_reused,
@@ -196,7 +197,8 @@ impl Observed<'_> {
             report: report.and_then(|text| RestoreReport::from_json(&text, &uid)),
             name,
             address,
-        }
+        };
+        seen.with_later_member(self.restore, &self.cluster)
     }
 
     /// Whether the etcd at an address has a certificate of another CA, so that it is no old member. A lost machine may have been
@@ -212,12 +214,18 @@ impl Observed<'_> {
         let done = tokio::time::timeout(CALL_DEADLINE, handshake).await;
         matches!(done, Ok(Err(error)) if is_of_another_ca(&*error))
     }
+}
 
-    /// Calls the agent at an address.
-    ///
-    /// # Errors
-    /// Why there is no answer, or why the agent refuses, for people.
-    pub async fn call(
+impl Agents for Observed<'_> {
+    fn uid(&self) -> String {
+        self.restore.uid().unwrap_or_default()
+    }
+
+    fn machines(&self) -> &[Seen] {
+        &self.machines
+    }
+
+    async fn call(
         &self,
         address: &str,
         request: http::Result<http::Request<Vec<u8>>>,
@@ -248,7 +256,7 @@ pub async fn check_turn(observed: &Observed<'_>) -> Result<(), Stop<String>> {
     let obstacle = if status.is_none_or(|status| status.cluster_id.is_none()) {
         "has never run; if the seed was lost, delete it and run seedbed move --from-backup"
     } else if hosts_us == Some(true) {
-        "runs this operator, which would stop with it; move it to another seed first, such as a spare server, as docs/moving.md says"
+        "runs this operator, which would stop with it; run seedbed restore -f with its manifest"
     } else {
         ""
     };
@@ -345,5 +353,6 @@ pub async fn facts<'a>(
         is_recorded,
         serves,
         cluster: &restore.spec.cluster_ref.name,
+        record: "this EtcdRestore",
     })
 }

@@ -7,10 +7,13 @@ use aws_lc_rs::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 use jiff::Timestamp;
 use kube::ResourceExt;
 
-use crate::crd::{EtcdCluster, EtcdRestore, RestoreMachine, RestorePlan, RestoreRole};
+use crate::controllers::etcd_cluster::plan::inputs::last_generation;
+use crate::crd::{
+    EtcdCluster, EtcdRestore, RestoreMachine, RestorePhase, RestorePlan, RestoreRole,
+};
 use crate::domain::{ClusterId, MemberId, peer_url, rfc3339, sha256_hex};
 use crate::machine::restore::RestoreReport;
-use crate::membership::quorum;
+use crate::membership::{machine_and_generation, quorum};
 use crate::objects::ledger;
 
 /// A machine, as it answers now.
@@ -39,6 +42,35 @@ impl Seen {
     /// The same for its member in the ledger.
     pub fn own(&self) -> Option<&RestoreReport> {
         self.with(self.member.as_ref())
+    }
+
+    /// Takes the member that its agent reports, if that was added after all that the ledger knows. A ledger from an old copy of
+    /// the keys cannot catch up without a quorum. Once a plan is approved, this is only so for its founder.
+    pub fn with_later_member(mut self, restore: &EtcdRestore, cluster: &EtcdCluster) -> Self {
+        let reported = self
+            .report
+            .as_ref()
+            .ok()
+            .and_then(|report| report.member.clone());
+        let (ledger, phase) = (ledger::founded(Some(cluster)), restore.phase());
+        let is_later = reported
+            .as_deref()
+            .and_then(machine_and_generation)
+            .is_some_and(|(machine, generation)| {
+                machine == self.name && i64::from(generation) > ledger.map_or(0, last_generation)
+            });
+        let plan = restore
+            .status
+            .as_ref()
+            .and_then(|status| status.plan.as_ref());
+        let is_open = !phase.is_under_way() && phase != RestorePhase::Completed;
+        let founds = plan
+            .and_then(founder)
+            .is_some_and(|row| row.role == RestoreRole::Founder && row.member == reported);
+        if is_later && (is_open || founds) {
+            (self.member, self.has_started) = (reported, true);
+        }
+        self
     }
 }
 
@@ -297,5 +329,61 @@ fn of_backup(name: String, time: Timestamp, revision: i64) -> RestorePlan {
         source_time: Some(time),
         revision,
         ..RestorePlan::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::controllers::etcd_cluster::plan::restored::refounded;
+    use crate::minimal;
+
+    #[test]
+    fn a_survivor_that_joined_after_the_ledger_was_saved_founds_the_cluster() {
+        let slot = json!({"machine": "cp-1", "generation": 0, "started": true, "peerURL": "https://198.18.0.11:2380"});
+        let ledger = json!({"founding": {"token": "t", "members": []}, "slots": [slot]});
+        let cluster = minimal::etcd_cluster(json!({"status": {"ledger": ledger}}));
+        let spec = json!({"clusterRef": {"kind": "EtcdCluster", "name": "prod"}, "source": {"survivors": {}}});
+        let restore = EtcdRestore::new("rescue", serde_json::from_value(spec).unwrap());
+        let survivor = Seen {
+            name: "cp-1".to_owned(),
+            address: "198.18.0.11".to_owned(),
+            member: Some("cp-1".to_owned()),
+            has_started: true,
+            runs_etcd: true,
+            is_on: true,
+            report: Ok(RestoreReport {
+                member: Some("cp-1_4".to_owned()),
+                inspected: Some(Ok(7)),
+                ..RestoreReport::default()
+            }),
+        };
+        let machines = [survivor.with_later_member(&restore, &cluster)];
+        let Proposal::Plan(plan) = propose(
+            &restore,
+            &cluster,
+            &machines,
+            &BTreeSet::new(),
+            Source::Survivors,
+        ) else {
+            panic!("there is no plan");
+        };
+        let ids = (ClusterId(1), MemberId(2));
+        let status = refounded(
+            &cluster,
+            &plan,
+            founder(&plan).unwrap(),
+            ids,
+            String::new(),
+            Timestamp::UNIX_EPOCH,
+        );
+        let ledger = status.ledger.unwrap();
+        assert_eq!(ledger.slots[0].name.as_deref(), Some("cp-1_4"));
+        assert!(
+            ledger.last_generation > Some(1000),
+            "later members may have had other names"
+        );
     }
 }

@@ -1,12 +1,13 @@
 //! The backups that a restore reads and takes.
 
-use bytes::Bytes;
 use futures::TryStreamExt;
+use jiff::SignedDuration;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::DeleteParams;
 use kube::{Api, ResourceExt};
 
 use super::observe::Observed;
+use super::orders;
 use super::plan::Source;
 use crate::backup::{self, Content, Identities, Manifest};
 use crate::bounds::Bound;
@@ -15,13 +16,12 @@ use crate::controllers::error::{Error, Stop};
 use crate::crd::{RestoreMachine, RestorePlan, RestoredBackup};
 use crate::kube_ext::owner::controller_of;
 use crate::kube_ext::read::get_opt;
-use crate::machine::restore::ROUTE;
 use crate::versions::etcd_minor;
 
 /// Key of the identity in its Secret.
 const IDENTITY: &str = "identity";
-/// How often a part of a snapshot is sent before all are sent again.
-const TRIES: usize = 3;
+/// How long the identity stays in the seed for a restore that nobody approves.
+const UNAPPROVED: SignedDuration = SignedDuration::from_mins(30);
 
 /// The backup of the plan so far, or else the wanted one once it has been read to its end. So `latest` is settled once.
 ///
@@ -63,38 +63,17 @@ pub async fn proven(
     })
 }
 
-/// Sends the snapshot of the backup `name` to the founder's agent, in parts that fit into its short connections.
+/// Sends the snapshot of the backup `name` to the founder's agent.
 pub async fn send(
     observed: &Observed<'_>,
     backup: &RestoredBackup,
     name: &str,
     founder: &RestoreMachine,
 ) -> Result<(), Stop<String>> {
-    let (_, mut content) = open(observed, backup, name).await?;
-    let (uid, size) = (
-        observed.restore.uid().unwrap_or_default(),
-        Bound::ChangeBytes.limit(),
-    );
-    let (mut waiting, mut offset, mut has_ended) = (Vec::new(), 0, false);
-    while !has_ended || !waiting.is_empty() {
-        if !has_ended && waiting.len() < size {
-            let next: Option<Bytes> = content.try_next().await.map_err(unusable)?;
-            has_ended = next.is_none();
-            waiting.extend_from_slice(&next.unwrap_or_default());
-            continue;
-        }
-        let rest = waiting.split_off(size.min(waiting.len()));
-        let put = || http::Request::put(format!("{ROUTE}/{uid}/{offset}")).body(waiting.clone());
-        let mut sent = observed.call(&founder.address, put()).await;
-        for _ in 1..TRIES {
-            if sent.is_err() {
-                sent = observed.call(&founder.address, put()).await;
-            }
-        }
-        sent.map_err(|why| Stop::At(format!("{}: {why}", founder.name)))?;
-        (offset, waiting) = (offset + waiting.len(), rest);
-    }
-    Ok(())
+    let (_, content) = open(observed, backup, name).await?;
+    orders::send(observed, content, founder)
+        .await
+        .map_err(Stop::At)
 }
 
 async fn open(
@@ -165,17 +144,40 @@ pub async fn forget_identity(
     Ok(())
 }
 
+/// The same once the restore has waited too long for its approval, as it does if the command that made it was killed.
+pub async fn expire_identity(
+    observed: &Observed<'_>,
+    backup: &RestoredBackup,
+) -> Result<(), Error> {
+    let (created, now) = (
+        observed.restore.creation_timestamp(),
+        observed.context.clock.now(),
+    );
+    match created.is_some_and(|created| now.duration_since(created.0) > UNAPPROVED) {
+        true => forget_identity(observed, backup).await,
+        false => Ok(()),
+    }
+}
+
 /// Backs up the old cluster, if it can. A failure holds nothing: the old data stays on the machines. Returns a note for people.
 pub async fn back_up(observed: &Observed<'_>) -> Option<String> {
-    if !observed.machines.iter().any(|machine| machine.runs_etcd) {
+    let (cluster, context) = (&observed.cluster, observed.context);
+    if cluster.spec.backup.is_none() || !observed.machines.iter().any(|machine| machine.runs_etcd) {
         return None;
     }
-    match backups::before_restore(observed.context, &observed.cluster).await {
+    let taken = match context.connect(cluster).await {
+        Ok(etcd) => backups::before_restore(context, cluster, etcd)
+            .await
+            .map_err(|error| error.to_string()),
+        Err(Stop::At(why)) => Err(why),
+        Err(Stop::Failed(error)) => Err(error.to_string()),
+    };
+    match taken {
         Ok(taken) => {
             taken.map(|taken| format!("To undo this restore, restore backup {}.", taken.name))
         }
-        Err(error) => {
-            let why = crate::domain::untrusted(&error.to_string(), Bound::RowMessage.limit());
+        Err(why) => {
+            let why = crate::domain::untrusted(&why, Bound::RowMessage.limit());
             Some(format!(
                 "Keep the old data for now, because it has no backup: {why}"
             ))

@@ -22,6 +22,8 @@ pub struct Facts<'a> {
     pub serves: bool,
     /// Name of the ControlPlane or EtcdCluster.
     pub cluster: &'a str,
+    /// What a person deletes to give the restore up.
+    pub record: &'a str,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -114,7 +116,7 @@ impl Facts<'_> {
             None if self.founder.role == RestoreRole::NewFounder => Some(Step::Held(format!(
                 "{name} is to start the new cluster: boot it from Secret {cluster}-{name}, or run seedbed deliver {cluster} {name}"
             ))),
-            None => Some(gone(name)),
+            None => Some(self.gone(name)),
         }
     }
 
@@ -141,9 +143,16 @@ impl Facts<'_> {
             let is_unconfirmed = row.role == RestoreRole::Rejoins && !self.is_recorded;
             is_unconfirmed.then(|| match seen.is_on {
                 true => agent_of(seen),
-                false => gone(name),
+                false => self.gone(name),
             })
         })
+    }
+
+    fn gone(&self, machine: &str) -> Step {
+        let record = self.record;
+        Step::Held(format!(
+            "{machine} no longer answers; bring it back, or delete {record} and restore again"
+        ))
     }
 
     /// Why this step has failed before.
@@ -169,12 +178,6 @@ fn agent_of(machine: &Seen) -> Step {
         }
     };
     Step::Wait(format!("the agent of {}{hint}", machine.name))
-}
-
-fn gone(machine: &str) -> Step {
-    Step::Held(format!(
-        "{machine} no longer answers; bring it back, or delete this EtcdRestore and restore again"
-    ))
 }
 
 impl Step {

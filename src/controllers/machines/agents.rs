@@ -160,7 +160,7 @@ async fn check_listens(at: &HostPort, context: &Context) -> Result<(), String> {
 ///
 /// # Errors
 /// Why there is no answer, or why the agent refuses, for people.
-async fn answer(
+pub(in crate::controllers) async fn answer(
     client: &Client,
     request: http::Request<Vec<u8>>,
     at: &HostPort,

@@ -6,8 +6,8 @@ use super::rule;
 
 pub fn one_store() -> Rule {
     rule(
-        "has(self.s3) != has(self.volume)",
-        "s3 or volume must be given, and not both; keep one",
+        "[has(self.machines), has(self.s3), has(self.volume)].exists_one(given, given)",
+        "exactly one of machines, s3 and volume must be given; keep one",
     )
 }
 

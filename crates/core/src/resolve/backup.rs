@@ -17,7 +17,7 @@ pub struct Policy {
     schedule: Schedule,
     /// Of the schedule, and of days and weeks.
     pub zone: TimeZone,
-    /// `None`: the operator's volume.
+    /// `None`: the machines, or the operator's volume.
     pub bucket: Option<Bucket>,
     /// They have the form of age's recipients. Their checksums are not checked.
     pub recipients: Vec<String>,
@@ -74,7 +74,18 @@ pub fn resolve(given: &crd::Backup) -> Result<Policy, Vec<Problem>> {
 }
 
 /// Checks `spec.backup` of an object. `has_members`: its etcd is not somewhere else.
-pub(super) fn check(checker: &mut Checker, given: Option<&crd::Backup>, has_members: bool) {
+pub(super) fn check(
+    checker: &mut Checker,
+    given: Option<&crd::Backup>,
+    has_members: bool,
+    has_agent: bool,
+) {
+    if !has_agent && given.is_some_and(|given| given.machines.is_some()) {
+        checker.invalid(
+            "spec.backup.machines",
+            "needs agents, which store the backups; set spec.agent.enabled, or choose s3",
+        );
+    }
     match given {
         Some(given) if has_members => drop(policy(checker, given)),
         Some(_) => checker.invalid(
@@ -92,8 +103,13 @@ fn policy(checker: &mut Checker, given: &crd::Backup) -> Option<Policy> {
     let schedule = checker.take(path, schedule.parse::<Schedule>());
     let zone = given.time_zone.as_deref().unwrap_or("UTC");
     let zone = time_zone(checker, "spec.backup.timeZone", zone);
-    if given.s3.is_some() == given.volume.is_some() {
-        let message = "s3 or volume must be given, and not both; keep one";
+    let stores = [
+        given.machines.is_some(),
+        given.s3.is_some(),
+        given.volume.is_some(),
+    ];
+    if stores.into_iter().filter(|is_given| *is_given).count() != 1 {
+        let message = "exactly one of machines, s3 and volume must be given; keep one";
         checker.invalid("spec.backup", message);
     }
     let bucket = given.s3.as_ref().map(|s3| bucket(checker, s3));

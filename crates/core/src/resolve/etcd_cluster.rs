@@ -48,7 +48,9 @@ pub fn resolve(
         fields::apart_from_data(&mut checker, folder, members);
         knows_users(&mut checker, &members.extra_args);
     }
-    super::backup::check(&mut checker, object.spec.backup.as_ref(), true);
+    // The agents of a stacked cluster are those of its ControlPlane.
+    let has_agent = object.spec.has_agent() || object.metadata.owner_references.is_some();
+    super::backup::check(&mut checker, object.spec.backup.as_ref(), true, has_agent);
     let (cluster, _) = checker.conclude(resolved)?;
     Ok(follow(cluster, object))
 }

@@ -21,7 +21,7 @@ use crate::objects::ledger;
 
 /// Generations to skip after a restore. Members that were added and removed since the backup have left no
 /// trace, and their names must not be reused.
-const SKIPPED_GENERATIONS: i64 = 1000;
+pub const SKIPPED_GENERATIONS: i64 = 1000;
 
 /// Updates the ledger with the listed members. Returns the ID of their cluster: `known`, or the one that a person has accepted.
 pub fn take_in(observed: &Observed, known: ClusterId, ledger: &mut Ledger) -> ClusterId {
@@ -49,18 +49,7 @@ pub fn refounded(
 ) -> EtcdClusterStatus {
     let status = old.status.clone().unwrap_or_default();
     let mut ledger = status.ledger.clone().unwrap_or_default();
-    let is_kept = founder.role == RestoreRole::Founder;
-    let kept = ledger::slot(&ledger, &founder.name)
-        .filter(|_| is_kept)
-        .cloned();
-    let generation = last_generation(&ledger) + 1;
-    let mut slot = kept.unwrap_or_else(|| MemberSlot {
-        machine: founder.name.clone(),
-        generation,
-        name: Some(member_name(&founder.name, generation.unsigned_abs())),
-        peer_url: Some(domain::peer_url(&founder.address)),
-        ..MemberSlot::default()
-    });
+    let mut slot = founders_slot(&mut ledger, founder);
     slot.member_id = Some(member.to_string());
     slot.promoted = (slot.generation > 0).then_some(true);
     for id in ids(&ledger) {
@@ -112,6 +101,37 @@ pub fn refounded(
         decisions,
         ..status
     }
+}
+
+/// The slot of the machine that founds a new cluster.
+fn founders_slot(ledger: &mut Ledger, founder: &RestoreMachine) -> MemberSlot {
+    let last = last_generation(ledger);
+    let kept = founder
+        .member
+        .as_ref()
+        .filter(|_| founder.role == RestoreRole::Founder);
+    let recorded = ledger::members(ledger)
+        .find(|one| one.slot.machine == founder.name && Some(&one.name) == kept);
+    let slot = recorded.map(|one| one.slot.clone()).unwrap_or_else(|| {
+        // A founder that runs may have got its member after the ledger was saved.
+        let own = kept.map(|name| machine_and_generation(name).map_or(0, |(_, own)| own.into()));
+        let generation = own.unwrap_or(last + 1);
+        MemberSlot {
+            machine: founder.name.clone(),
+            generation,
+            name: Some(
+                kept.cloned()
+                    .unwrap_or_else(|| member_name(&founder.name, generation.unsigned_abs())),
+            ),
+            peer_url: Some(domain::peer_url(&founder.address)),
+            started: kept.is_some(),
+            ..MemberSlot::default()
+        }
+    });
+    if kept.is_some() && slot.generation > last {
+        ledger.last_generation = Some(slot.generation + SKIPPED_GENERATIONS);
+    }
+    slot
 }
 
 /// The list of members that a majority of the recorded voters returns for this cluster. Voters whose

@@ -87,6 +87,7 @@ fn decide(world: &World, plan: &RestorePlan, planner: Planner) -> Option<Act> {
         is_recorded: world.is_recorded,
         serves: world.machines[0].is_on && world.machines[0].is_started,
         cluster: "prod",
+        record: "this EtcdRestore",
     });
     Some(match step {
         Step::Hold | Step::Release => Act::Hold(step == Step::Hold),
