@@ -112,6 +112,12 @@ impl Capsule {
         }
     }
 
+    /// One of its Secrets, or of those that the user has brought.
+    pub(crate) fn secret(&self, name: &str) -> Option<&Secret> {
+        let mut all = self.secrets.iter().chain(&self.user_secrets);
+        all.find(|secret| secret.metadata.name.as_deref() == Some(name))
+    }
+
     /// Indented JSON, with every key of the cluster in plain text. The same cluster gives the same bytes.
     pub fn to_bytes(&self) -> Vec<u8> {
         serde_json::to_vec_pretty(self).expect("all keys of its maps are strings")

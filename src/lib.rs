@@ -47,8 +47,10 @@ mod minimal;
 #[cfg(test)]
 extern crate self as seedbed;
 pub mod operator;
+mod ops;
 #[doc(hidden)]
 pub mod own_image;
+mod reporter;
 pub mod runtime;
 #[cfg(test)]
 mod tests;

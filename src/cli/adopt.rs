@@ -20,7 +20,6 @@ mod take_over;
 mod tests;
 mod undo;
 
-use std::error::Error;
 use std::io::Write;
 use std::path::PathBuf;
 
@@ -31,13 +30,12 @@ use self::draft::Draft;
 use self::findings::Findings;
 use self::review::Review;
 use self::survey::Survey;
-use super::inventory::{SshConfig, ask};
+use super::args::SshConfig;
 use super::manifest::{self, Manifest};
-use super::up::state::Recipient;
 use crate::deliver::{Options, Ssh};
+use crate::ops::Result;
+use crate::ops::identity::Recipient;
 use crate::runtime::clock::Clock;
-
-type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
 /// Take over a running kubeadm cluster, without restarting anything.
 ///
@@ -143,7 +141,7 @@ async fn look(args: &Adopt, ssh: &Ssh, out: &mut impl Write) -> Result<()> {
     findings.notes.splice(..0, draft.notes);
     findings.tell()?;
     let next = "nothing was changed. Review the manifest, and then run: seedbed adopt -f FILE";
-    crate::deliver::say(&args.name, next);
+    crate::reporter::say(&args.name, next);
     Ok(())
 }
 
@@ -168,12 +166,5 @@ async fn examine(
 impl Adopt {
     pub(super) fn has_manifest(&self) -> bool {
         !self.files.is_empty()
-    }
-
-    fn confirm(&self, question: &str) -> Result<()> {
-        match self.yes || matches!(&*ask(&format!("{question} [y/N]"))?, "y" | "Y" | "yes") {
-            true => Ok(()),
-            false => Err("nothing was done; answer y, or add --yes".into()),
-        }
     }
 }

@@ -1,7 +1,5 @@
 //! `seedbed backup`: asks the operator for a backup, and lists, verifies and downloads those in a store.
 
-mod source;
-
 use std::error::Error;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -10,23 +8,26 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use futures::TryStreamExt;
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::{Patch, PatchParams};
+use kube::api::{DynamicObject, ListParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
-pub(super) use self::source::{StoreArgs, identities, identity_text};
+use super::args::{SiteArgs, SshConfig, StoreArgs};
 use super::seed::{self, Owner};
 use super::{printable, reason};
-use crate::backup::{self, File, LATEST, Manifest, Store};
+use crate::backup::{self, Cause, File, LATEST, Manifest, Store};
 use crate::controllers::backups::{in_words, why_idle};
 use crate::crd::{ControlPlane, EtcdCluster};
+use crate::deliver::Ssh;
 use crate::domain::{parse_go_duration, rfc3339};
 use crate::kube_ext::guarded::Guarded;
 use crate::kube_ext::read::get_opt;
 use crate::objects::names;
+use crate::ops::inventory::Inventory;
+use crate::ops::wait::{Wait, Waiter};
+use crate::ops::{backups, identity};
 use crate::pki::{Ca, secret_names};
 
-const POLL: Duration = Duration::from_millis(250);
 /// Longest wait for the operator to read a change.
 const PASSING_ON: Duration = Duration::from_secs(60);
 
@@ -41,20 +42,15 @@ pub(super) struct Backup {
 
 #[derive(Subcommand)]
 enum Action {
-    /// Have the operator take a backup, and wait for it.
-    Now {
-        #[command(flatten)]
-        cluster: Cluster,
-        /// How long to wait. The operator goes on afterwards.
-        #[arg(long, default_value = "15m", value_parser = parse_go_duration)]
-        timeout: Duration,
-    },
+    Now(Now),
     /// List the backups in the store, newest first.
     List {
         #[command(flatten)]
         cluster: Cluster,
         #[command(flatten)]
         store: StoreArgs,
+        #[command(flatten)]
+        ssh: SshConfig,
     },
     /// Read a backup, and compare it with its manifest.
     ///
@@ -71,6 +67,31 @@ enum Action {
         #[arg(short, long, value_name = "DIRECTORY", default_value = ".")]
         output: PathBuf,
     },
+}
+
+/// Take a backup, and wait for it.
+///
+/// The operator puts it into the store. With --output, this command takes it over SSH instead, even without spec.backup, and
+/// `seedbed restore --backup` reads that directory.
+#[derive(Args)]
+struct Now {
+    /// Name of a ControlPlane, or else of an EtcdCluster. Default: the only ControlPlane.
+    #[arg(conflicts_with = "files")]
+    name: Option<String>,
+    /// Namespace. Default: the current context's.
+    #[arg(short, long, conflicts_with = "files")]
+    namespace: Option<String>,
+    /// Manifest of a cluster that manages itself, in place of a kubeconfig. Can be given several times.
+    #[arg(short, long = "file", value_name = "FILE")]
+    files: Vec<PathBuf>,
+    /// Directory on this computer for the backup, which is encrypted.
+    #[arg(short, long, value_name = "DIR")]
+    output: Option<PathBuf>,
+    /// How long to wait for the operator. It goes on afterwards.
+    #[arg(long, default_value = "15m", value_parser = parse_go_duration)]
+    timeout: Duration,
+    #[command(flatten)]
+    site: SiteArgs,
 }
 
 #[derive(Args)]
@@ -94,116 +115,204 @@ struct Chosen {
     identity: Option<PathBuf>,
     #[command(flatten)]
     store: StoreArgs,
+    #[command(flatten)]
+    ssh: SshConfig,
 }
 
 pub(super) async fn backup(args: Backup, out: &mut impl Write) -> Result<(), Box<dyn Error>> {
     let text = match args.action {
-        Action::Now { cluster, timeout } => now(&cluster, timeout).await?,
-        Action::List { cluster, store } => list(&open(&cluster, &store).await?).await?,
-        Action::Verify(chosen) => verify(&chosen).await?,
-        Action::Download { chosen, output } => download(&chosen, &output).await?,
+        Action::Now(args) => Box::pin(now(args)).await?,
+        Action::List {
+            cluster,
+            store,
+            ssh,
+        } => list(&open(&cluster, &store, &ssh.open()?).await?).await?,
+        Action::Verify(chosen) => verify(&chosen, &chosen.ssh.open()?).await?,
+        Action::Download { chosen, output } => {
+            download(&chosen, &chosen.ssh.open()?, &output).await?
+        }
     };
     Ok(writeln!(out, "{}", printable(&text))?)
 }
 
-/// The EtcdCluster that has the data.
-async fn etcd_cluster(cluster: &Cluster) -> Result<(Client, EtcdCluster), Box<dyn Error>> {
-    let (client, namespace) = seed::connect(cluster.namespace.clone()).await?;
-    let found = match seed::required_owner(&client, &namespace, &cluster.name).await? {
-        Owner::EtcdCluster(found) => found,
+/// The EtcdCluster that has the data, and the machines of its members.
+async fn etcd_cluster(
+    client: &Client,
+    namespace: &str,
+    name: &str,
+) -> Result<(EtcdCluster, Inventory), Box<dyn Error>> {
+    let (found, owner) = match seed::required_owner(client, namespace, name).await? {
+        Owner::EtcdCluster(found) => (found, None),
         Owner::ControlPlane(object) => {
-            let name = object.spec.etcd_cluster(&cluster.name);
+            let name = object.spec.etcd_cluster(name);
             let name = name.ok_or("Seedbed takes no backups of an etcd that it does not manage")?;
-            let found = seed::find(&client, &namespace, name).await?;
-            found.ok_or_else(|| format!("EtcdCluster {namespace}/{name} is not there yet"))?
+            let found = seed::find(client, namespace, name).await?;
+            let found =
+                found.ok_or_else(|| format!("EtcdCluster {namespace}/{name} is not there yet"))?;
+            (
+                found,
+                object
+                    .spec
+                    .has_stacked_etcd()
+                    .then(|| Inventory::of_control_plane(&object)),
+            )
         }
     };
-    Ok((client, EtcdCluster::clone(&found)))
+    let inventory = owner.unwrap_or_else(|| Inventory::of_etcd_cluster(&found));
+    Ok((EtcdCluster::clone(&found), inventory))
 }
 
-async fn open(cluster: &Cluster, args: &StoreArgs) -> Result<Store, Box<dyn Error>> {
-    if let Some(store) = args.open(&cluster.name, cluster.namespace.as_deref())? {
+async fn open(cluster: &Cluster, args: &StoreArgs, ssh: &Ssh) -> Result<Store, Box<dyn Error>> {
+    if let Some(store) = args
+        .open(&cluster.name, cluster.namespace.as_deref(), ssh)
+        .await?
+    {
         return Ok(store);
     }
-    let (client, etcd) = etcd_cluster(cluster).await?;
-    let (namespace, name) = (etcd.namespace().unwrap_or_default(), etcd.name_any());
-    let bucket = source::bucket(etcd.spec.backup.as_ref(), &namespace, &name)?;
-    let secrets: Api<Secret> = Api::namespaced(client, &namespace);
+    let (client, namespace) = seed::connect(cluster.namespace.clone()).await?;
+    let (etcd, inventory) = etcd_cluster(&client, &namespace, &cluster.name).await?;
+    let (secrets, name) = (
+        Api::<Secret>::namespaced(client, &namespace),
+        etcd.name_any(),
+    );
     let read = async |name: &str| {
-        get_opt(&secrets, name)
+        Ok(get_opt(&secrets, name)
             .await
-            .map_err(|error| reason(&error))
+            .map_err(|error| reason(&error))?)
     };
-    let secret = match &bucket.secret_name {
-        Some(name) => read(name).await?,
-        None => None,
-    };
+    let store = backups::open(
+        etcd.spec.backup.as_ref(),
+        (&namespace, &name),
+        &inventory.hosts,
+        ssh,
+        read,
+    )
+    .await?;
     let ca = read(&secret_names::ca(&name, Ca::Etcd)).await?;
-    let store = Store::bucket(
-        &bucket,
-        &source::credentials(secret.as_ref())?,
-        &namespace,
-        &name,
-    )?;
     Ok(store.of(ca.as_ref().and_then(backup::Owner::of)))
 }
 
-/// Waits until the operator has passed the last change of a ControlPlane on to its EtcdCluster, which takes the backups.
-async fn passed_on(cluster: &Cluster) -> Result<(), Box<dyn Error>> {
-    let (client, namespace) = seed::connect(cluster.namespace.clone()).await?;
-    while let Some(object) = seed::find::<ControlPlane>(&client, &namespace, &cluster.name).await? {
-        let status = object.status.as_ref();
-        if status.and_then(|status| status.observed_generation) == object.metadata.generation {
-            break;
-        }
-        tokio::time::sleep(POLL).await;
+async fn now(args: Now) -> Result<String, Box<dyn Error>> {
+    let take = async |client: &Client, namespace: &str, name: &str, ssh: &Ssh| match &args.output {
+        Some(folder) => take_here(client, (namespace, name), ssh, folder).await,
+        None => request(client, (namespace, name), args.timeout).await,
+    };
+    if !args.files.is_empty() {
+        let site = args.site.open(&args.files, None)?;
+        let client = site.cluster(&site.access().await?).await?.client().await?;
+        return take(&client, site.namespace(), site.name(), &site.ssh).await;
     }
-    Ok(())
+    let (client, namespace) = seed::connect(args.namespace.clone()).await?;
+    let (namespace, name) = match &args.name {
+        Some(name) => (namespace, name.clone()),
+        None => only_control_plane(&client, args.namespace.as_deref()).await?,
+    };
+    take(&client, &namespace, &name, &args.site.ssh.open()?).await
 }
 
-async fn now(cluster: &Cluster, timeout: Duration) -> Result<String, Box<dyn Error>> {
-    let unread =
-        "the operator has not read the last change of the ControlPlane; see whether it runs";
-    let passed = tokio::time::timeout(timeout.min(PASSING_ON), passed_on(cluster)).await;
-    passed.map_err(|_| unread)??;
-    let (client, etcd) = etcd_cluster(cluster).await?;
-    let (namespace, name) = (etcd.namespace().unwrap_or_default(), etcd.name_any());
+/// Its namespace and name.
+async fn only_control_plane(
+    client: &Client,
+    namespace: Option<&str>,
+) -> Result<(String, String), Box<dyn Error>> {
+    let api: Api<ControlPlane> = seed::api(client, namespace);
+    let found = api.list_metadata(&ListParams::default().limit(2)).await;
+    match &found.map_err(|error| reason(&error))?.items[..] {
+        [only] => Ok((only.namespace().unwrap_or_default(), only.name_any())),
+        _ => Err("give the name of a cluster; seedbed status -A lists them".into()),
+    }
+}
+
+async fn take_here(
+    client: &Client,
+    (namespace, name): (&str, &str),
+    ssh: &Ssh,
+    folder: &Path,
+) -> Result<String, Box<dyn Error>> {
+    let (etcd, inventory) = etcd_cluster(client, namespace, name).await?;
+    let taken = backups::take(
+        (client, &etcd),
+        (ssh, &inventory.hosts),
+        Cause::Request,
+        folder,
+    )
+    .await?;
+    let noted = json!({"metadata": {"annotations": {names::ANNOTATION_BACKUP_DOWNLOADED: rfc3339(taken.time())}}});
+    let api = Api::<DynamicObject>::namespaced_with(client.clone(), namespace, &inventory.resource);
+    let patched = api
+        .patch_metadata(
+            &inventory.name,
+            &PatchParams::default(),
+            &Patch::Merge(noted),
+        )
+        .await;
+    patched.map_err(|error| reason(&error))?;
+    let (size, revision) = (in_words(taken.bytes()), taken.origin.revision);
+    Ok(format!(
+        "Backup {} is in {}: revision {revision}, {size}.",
+        taken.name,
+        folder.display()
+    ))
+}
+
+/// Has the operator take a backup.
+async fn request(
+    client: &Client,
+    (namespace, name): (&str, &str),
+    timeout: Duration,
+) -> Result<String, Box<dyn Error>> {
+    let hint = format!("See seedbed status {name} -n {namespace}, and whether the operator runs.");
+    let failed = |error: Box<dyn Error>| Wait::Failed(error.to_string());
+    // The EtcdCluster takes the backups, and gets the spec from its ControlPlane.
+    let passed_on = async || match seed::find::<ControlPlane>(client, namespace, name)
+        .await
+        .map_err(failed)?
+    {
+        Some(object)
+            if object.status.as_ref().and_then(|it| it.observed_generation)
+                != object.metadata.generation =>
+        {
+            Err(Wait::For("the operator to read the last change".to_owned()))
+        }
+        _ => Ok(()),
+    };
+    Waiter::new(name, timeout.min(PASSING_ON))
+        .hint(&hint)
+        .until(passed_on)
+        .await?;
+    let (etcd, _) = etcd_cluster(client, namespace, name).await?;
+    let name = etcd.name_any();
     if etcd.spec.backup.is_none() {
-        return Err(source::unset(&namespace, &name).into());
+        return Err(backups::unset(namespace, &name).into());
     } else if let Some(why) = why_idle(&etcd) {
         return Err(format!("the operator takes no backup of {namespace}/{name}: {why}").into());
     }
     let request = format!("{:016x}", rand::random::<u64>());
     let patch = json!({"metadata": {"annotations": {names::ANNOTATION_BACKUP_REQUESTED: request}}});
-    let api: Api<Guarded<EtcdCluster>> = Api::namespaced(client.clone(), &namespace);
+    let api: Api<Guarded<EtcdCluster>> = Api::namespaced(client.clone(), namespace);
     let patched = api
         .patch(&name, &PatchParams::default(), &Patch::Merge(patch))
         .await;
     patched.map_err(|error| reason(&error))?;
-    let answered = async {
-        loop {
-            tokio::time::sleep(POLL).await;
-            let found = seed::find::<EtcdCluster>(&client, &namespace, &name).await?;
-            let found = found.ok_or("the EtcdCluster has been deleted")?;
-            // If somebody has asked after us, their backup will do.
-            let asked = found.annotations().get(names::ANNOTATION_BACKUP_REQUESTED);
-            let row = found
-                .status
-                .as_ref()
-                .and_then(|status| status.backup.as_ref());
-            if let Some(row) = row.filter(|row| asked.is_some() && row.request.as_ref() == asked) {
-                return Ok::<_, Box<dyn Error>>(row.clone());
-            }
-        }
+    let answered = async || {
+        let found = seed::find::<EtcdCluster>(client, namespace, &name)
+            .await
+            .map_err(failed)?;
+        let found =
+            found.ok_or_else(|| Wait::Failed("the EtcdCluster has been deleted".to_owned()))?;
+        // If somebody has asked after us, their backup will do.
+        let asked = found.annotations().get(names::ANNOTATION_BACKUP_REQUESTED);
+        let row = found
+            .status
+            .as_ref()
+            .and_then(|status| status.backup.clone());
+        row.filter(|row| asked.is_some() && row.request.as_ref() == asked)
+            .ok_or_else(|| Wait::For("its backup".to_owned()))
     };
-    let late = |_| {
-        format!(
-            "there is no backup yet; see seedbed status {name} -n {namespace}, and whether the operator runs"
-        )
-    };
-    let row = tokio::time::timeout(timeout, answered)
-        .await
-        .map_err(late)??;
+    let row = Waiter::new(&name, timeout)
+        .hint(&hint)
+        .until(answered)
+        .await?;
     if let Some(failure) = row.failure {
         return Err(format!("the backup has failed: {failure}").into());
     }
@@ -212,8 +321,12 @@ async fn now(cluster: &Cluster, timeout: Duration) -> Result<String, Box<dyn Err
         row.last.unwrap_or_default(),
         row.revision.unwrap_or_default(),
     );
+    let missing = row
+        .missing_on
+        .map(|why| format!("\nIt is missing on {why}"))
+        .unwrap_or_default();
     Ok(format!(
-        "Backup {last} is stored: revision {revision}, {size}."
+        "Backup {last} is stored: revision {revision}, {size}.{missing}"
     ))
 }
 
@@ -244,15 +357,19 @@ async fn list(store: &Store) -> Result<String, Box<dyn Error>> {
         .join("\n"))
 }
 
-async fn find(chosen: &Chosen) -> Result<(Store, Manifest), Box<dyn Error>> {
-    let store = open(&chosen.cluster, &chosen.store).await?;
+async fn find(chosen: &Chosen, ssh: &Ssh) -> Result<(Store, Manifest), Box<dyn Error>> {
+    let store = open(&chosen.cluster, &chosen.store, ssh).await?;
     let manifest = store.find(&chosen.backup).await?;
     Ok((store, manifest))
 }
 
-async fn verify(chosen: &Chosen) -> Result<String, Box<dyn Error>> {
-    let identities = chosen.identity.as_deref().map(identities).transpose()?;
-    let (store, manifest) = find(chosen).await?;
+async fn verify(chosen: &Chosen, ssh: &Ssh) -> Result<String, Box<dyn Error>> {
+    let identities = chosen
+        .identity
+        .as_deref()
+        .map(|path| identity::read(Some(path)))
+        .transpose()?;
+    let (store, manifest) = find(chosen, ssh).await?;
     let (name, revision) = (manifest.name, manifest.origin.revision);
     let Some(identities) = identities else {
         for file in [File::Capsule, File::Snapshot] {
@@ -276,19 +393,22 @@ async fn verify(chosen: &Chosen) -> Result<String, Box<dyn Error>> {
     ))
 }
 
-async fn download(chosen: &Chosen, output: &Path) -> Result<String, Box<dyn Error>> {
-    let identities = chosen.identity.as_deref().map(identities).transpose()?;
-    let (store, manifest) = find(chosen).await?;
+async fn download(chosen: &Chosen, ssh: &Ssh, output: &Path) -> Result<String, Box<dyn Error>> {
+    let identities = chosen
+        .identity
+        .as_deref()
+        .map(|path| identity::read(Some(path)))
+        .transpose()?;
+    let (store, manifest) = find(chosen, ssh).await?;
     let name = manifest.name;
     let whole = |bytes: &[u8]| -> backup::Content {
         Box::pin(futures::stream::iter([Ok(bytes.to_vec().into())]))
     };
     let Some(identities) = identities else {
         let folder = output.join(name.to_string());
-        for file in [File::Capsule, File::Snapshot] {
+        for file in [File::Capsule, File::Snapshot, File::Manifest] {
             save(&folder, file.name(), store.sealed(&manifest, file)).await?;
         }
-        save(&folder, File::Manifest.name(), whole(&manifest.to_json())).await?;
         return Ok(format!("Backup {name} is in {}.", folder.display()));
     };
     let capsule = store.capsule(&manifest, &identities).await?;

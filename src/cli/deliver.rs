@@ -5,9 +5,11 @@ use std::error::Error;
 use clap::Args;
 use kube::Api;
 
-use super::inventory::{Inventory, SshConfig, ask};
+use super::args::SshConfig;
+use super::inventory::Inventory;
 use super::seed;
-use crate::deliver::{Delivery, Options, Target, say};
+use crate::deliver::{Delivery, Options, Target};
+use crate::reporter::{confirm, say};
 
 /// Set up running machines over SSH.
 ///
@@ -69,14 +71,7 @@ pub(super) async fn deliver(args: Deliver) -> Result<(), Box<dyn Error>> {
     for Target { host, .. } in &targets {
         say(&host.name, &format!("ssh {}", host.destination));
     }
-    if !args.yes
-        && !matches!(
-            &*ask("Connect to these, as root? [y/N]")?,
-            "y" | "Y" | "yes"
-        )
-    {
-        return Err("nothing was done; answer y, or add --yes".into());
-    }
+    confirm("Connect to these, as root?", args.yes)?;
     let ssh = args.ssh.open()?;
     let delivery = Delivery::check(&ssh, &targets, &args.options).await?;
     match args.check {

@@ -43,7 +43,7 @@ use stand_ins::{Secrets, StandIns};
 #[derive(Args)]
 pub(super) struct Diff {
     #[command(flatten)]
-    manifests: manifest::Files,
+    manifests: super::args::Files,
 
     /// Manifest to compare with, instead of the seed. Can be given several times.
     #[arg(long, value_name = "FILE")]

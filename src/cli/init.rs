@@ -9,17 +9,19 @@ use std::net::IpAddr;
 use clap::{ArgGroup, Args};
 
 use self::draft::{Cluster, Server};
-use super::inventory::SshConfig;
+use super::args::SshConfig;
 use super::{manifest, objects};
-use crate::deliver::{self, Host, say};
+use crate::deliver::{self, Host};
 use crate::domain::KubeVersion;
 use crate::machine_config::script::Needs;
+use crate::ops::identity::{self, Recipient};
+use crate::reporter::say;
 use crate::versions;
 
 /// Print a manifest for servers that you reach with SSH.
 ///
 /// Asks each server for its name, its address and what kubeadm would detect, and changes nothing there. The cluster has agents,
-/// changes in place, and Flannel as its network. Review the manifest, and give it to `seedbed up`, or to a seed and then run
+/// changes in place, keeps hourly backups on its machines, and has Flannel as its network. Review the manifest, and give it to `seedbed up`, or to a seed and then run
 /// `seedbed deliver`.
 #[derive(Args)]
 #[command(group(ArgGroup::new("api").args(["virtual_ip", "endpoint"]).multiple(true)))]
@@ -52,6 +54,11 @@ pub(super) struct Init {
     #[arg(long, value_name = "VERSION")]
     kubernetes_version: Option<KubeVersion>,
 
+    /// Public key of age that can decrypt backups and keys. Can be given several times. Default: that of
+    /// ~/.config/seedbed/identity.txt, which is made if it is missing.
+    #[arg(long = "recipient", value_name = "KEY")]
+    recipients: Vec<Recipient>,
+
     #[command(flatten)]
     ssh: SshConfig,
 }
@@ -76,7 +83,12 @@ pub(super) async fn init(args: Init, out: &mut impl Write) -> Result<(), Box<dyn
     let servers: Vec<Server<'_>> = servers.collect();
     let newest = || versions::newest_of(*versions::supported_minors().last()?);
     let version = args.kubernetes_version.or_else(newest);
+    let recipients: Vec<String> = identity::or_own(args.recipients)?
+        .iter()
+        .map(ToString::to_string)
+        .collect();
     let text = draft::manifest(&Cluster {
+        recipients: &recipients,
         name: &args.name,
         namespace: &args.namespace,
         version: version.ok_or("give --kubernetes-version")?,

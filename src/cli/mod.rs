@@ -1,7 +1,7 @@
 //! The command line of `seedbed`, with one file per command.
 //!
-//! Answers how people and Deployments use Seedbed. Never makes a decision of its own. A new command
-//! is a variant of `Command` and a file here.
+//! A command parses its flags, calls `ops`, and prints. Commands do not import each other: what two of them need belongs in
+//! `ops`, and flags that they share in `args`. A new command is a variant of `Command` and a file here.
 
 use std::error::Error;
 use std::ffi::OsString;
@@ -10,15 +10,17 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-use kube::client::AuthError;
 
-use crate::kube_ext::call::{self, with_causes};
+#[doc(hidden)]
+pub use crate::ops::schema;
+use crate::ops::{input, inventory, machines, manifest, objects, printable, reason, told};
 use crate::runtime::settings::Settings;
 
 #[doc(hidden)]
 pub mod adopt;
 #[cfg(target_os = "linux")]
 mod agent;
+mod args;
 mod backup;
 mod certs;
 mod completion;
@@ -29,14 +31,9 @@ mod diff;
 mod explain;
 pub mod import;
 mod init;
-mod input;
-mod inventory;
 mod join_command;
 mod kubeconfig;
-mod machines;
-pub(crate) mod manifest;
 mod move_cluster;
-mod objects;
 mod output;
 mod plan;
 mod reboot;
@@ -45,10 +42,9 @@ mod renew;
 mod report;
 mod reset;
 mod restore;
-#[doc(hidden)]
-pub mod schema;
 mod seed;
 pub mod status;
+mod terminal;
 mod up;
 mod warnings;
 
@@ -114,6 +110,7 @@ impl Command {
 /// Parses the command line and runs the command.
 pub fn run() -> ExitCode {
     let Cli { command, seed } = parse(std::env::args_os().collect());
+    crate::reporter::install(std::rc::Rc::new(terminal::Terminal));
     let failure = match command {
         // Their exit code 1 has another meaning.
         Command::Diff(_) | Command::Status(_) | Command::Explain(_) | Command::Plan(_) => {
@@ -221,52 +218,6 @@ fn block_on<T>(
 fn is_broken_pipe(error: &(dyn Error + 'static)) -> bool {
     let error = error.downcast_ref::<io::Error>();
     error.is_some_and(|error| error.kind() == io::ErrorKind::BrokenPipe)
-}
-
-/// Makes text safe for a terminal: nothing that nodes, API servers or others have written can move
-/// the cursor or hide text. Line breaks stay.
-fn printable(text: &str) -> String {
-    let character = |c: char| {
-        let plain = c == '\n' || (!c.is_control() && !crate::domain::is_invisible(c));
-        if plain { c } else { '\u{fffd}' }
-    };
-    text.chars().map(character).collect()
-}
-
-/// An error with its causes, safe for a terminal: an API server may have written some of it.
-fn told(error: &dyn Error) -> String {
-    printable(&with_causes(error))
-}
-
-/// Why an API server could not be asked for objects, in one line.
-fn reason(error: &kube::Error) -> String {
-    match error {
-        kube::Error::Api(status) if status.code == 404 => {
-            "the API server does not know this kind; if this is not the seed, choose that with --context or \
-             --kubeconfig, and otherwise install the CRDs: seedbed crds | kubectl apply -f -"
-                .to_owned()
-        }
-        kube::Error::Api(status) if status.code == 401 => {
-            "the API server rejects the kubeconfig's credentials, which may have expired; log in again, \
-             or get a new kubeconfig"
-                .to_owned()
-        }
-        kube::Error::Api(status) if status.code == 403 && status.message.contains(" cannot ") => {
-            let refusal = &status.message;
-            format!("{refusal}; ask for a role that allows it, or choose another --namespace or --context")
-        }
-        // An API server whose etcd has no quorum.
-        kube::Error::Api(status) if status.code == 504 || status.message.contains("etcdserver: request timed out") => {
-            format!("the seed does not answer in time: {}. {}", status.message, seed::RESCUE)
-        }
-        kube::Error::Service(cause) if cause.is::<seed::Unreachable>() => cause.to_string(),
-        // kube's message has the plugin's environment and output, and either may hold a token.
-        kube::Error::Auth(AuthError::AuthExecRun { out, .. }) => format!(
-            "the kubeconfig's credential plugin has failed ({}); log in again",
-            out.status
-        ),
-        other => call::reason(other),
-    }
 }
 
 #[cfg(test)]

@@ -1,33 +1,24 @@
 //! `seedbed move`: takes a cluster's keys, ledger and objects to another seed.
-//!
-//! All of it travels as a [`Capsule`]. `stored` reads and writes those outside a seed, `transfer` has the order in which two
-//! seeds change, `check` says whether they may, and `seed` makes the calls.
 
-pub(super) mod check;
-pub(super) mod seed;
-mod stored;
-pub(super) mod transfer;
-
-use std::error::Error;
 use std::io::Write;
 use std::path::PathBuf;
 
 use clap::builder::Resettable;
 use clap::{ArgGroup, Args, Id};
 
-use self::seed::Seed;
-use self::transfer::{Source, transfer};
-use super::backup::{StoreArgs, identities};
-use super::up::state::{self, Recipient};
-use super::{inventory, manifest, printable};
+use super::args::{SshConfig, StoreArgs};
+use super::{manifest, printable};
 use crate::backup::LATEST;
 use crate::capsule::Capsule;
 use crate::crd::EtcdCluster;
-
-type Result<T> = std::result::Result<T, Box<dyn Error>>;
+use crate::ops::identity::{self, Recipient};
+use crate::ops::seed::Seed;
+use crate::ops::transfer::{Source, check, transfer};
+use crate::ops::{Result, stored};
+use crate::reporter::confirm_name;
 
 const FILES: &str = "Manifest whose objects replace the saved ones. The state directory of `seedbed up` needs it. With \
-    --from-backup, its spec.backup names the bucket, whose key is in its Secret, or in AWS_ACCESS_KEY_ID and \
+    --from-backup, its spec.backup names the store. The key of a bucket is in its Secret, or in AWS_ACCESS_KEY_ID and \
     AWS_SECRET_ACCESS_KEY. Can be given several times";
 
 /// Move a cluster to another seed, or save and restore what a seed knows of it.
@@ -86,8 +77,15 @@ pub(super) struct Move {
     #[arg(long, conflicts_with = "to_directory")]
     source_is_off: bool,
 
+    /// With --from-directory or --from-backup: the same.
+    #[arg(short, long, requires = "from")]
+    yes: bool,
+
     #[command(flatten)]
     store: StoreArgs,
+
+    #[command(flatten)]
+    ssh: SshConfig,
 }
 
 pub(super) async fn move_cluster(args: Move, out: &mut impl Write) -> Result<()> {
@@ -96,11 +94,11 @@ pub(super) async fn move_cluster(args: Move, out: &mut impl Write) -> Result<()>
     if (args.to_directory.is_some() || args.to_kubeconfig.is_some())
         && let Some(warning) = check::after_restore(here.get(name).await?.as_ref())
     {
-        crate::deliver::say(name, warning);
+        crate::reporter::say(name, warning);
     }
     let said = if let Some(folder) = &args.to_directory {
         let capsule = here.capsule(name).await?;
-        let path = stored::write(&capsule, folder, &state::recipients(args.recipients)?)?;
+        let path = stored::write(&capsule, folder, &identity::or_own(args.recipients)?)?;
         format!("{} has the keys and specs of {name}.\n", path.display())
     } else if let Some(kubeconfig) = &args.to_kubeconfig {
         let namespace = args.to_namespace.as_ref().unwrap_or(&here.namespace);
@@ -118,17 +116,18 @@ pub(super) async fn move_cluster(args: Move, out: &mut impl Write) -> Result<()>
 
 async fn from_stored(args: &Move, mut target: Seed) -> Result<String> {
     let name = &args.name;
-    let identity = args.identity.clone().or_else(state::identity_file);
-    let identity = identity.filter(|path| args.identity.is_some() || path.exists());
-    let identities =
-        identities(&identity.ok_or("give --identity: the file that decrypts the keys")?)?;
+    let identities = identity::read(args.identity.as_deref())?;
     let files = &args.store.files;
     let given = (!files.is_empty()).then(|| manifest::as_written(files));
     let given = given.transpose()?;
     let mut capsule = match &args.from_directory {
         Some(folder) => stored::read(folder, name, &identities, given.as_ref())?,
         None => {
-            let store = args.store.open(name, args.namespace.as_deref())?;
+            let ssh = args.ssh.open()?;
+            let store = args
+                .store
+                .open(name, args.namespace.as_deref(), &ssh)
+                .await?;
             let store = store.ok_or("--from-backup needs -f or --directory to find the backups")?;
             let backup = store
                 .find(args.from_backup.as_deref().unwrap_or(LATEST))
@@ -158,9 +157,7 @@ async fn from_stored(args: &Move, mut target: Seed) -> Result<String> {
             "The operator that has managed it must be off for good: two would work against each other."
         }
     };
-    let question = format!("This gives {name} to {target}. {risk}\nTo confirm that, type {name}:");
-    if !args.source_is_off && inventory::ask(&question)? != *name {
-        return Err("nothing was done; type the cluster's name, or give --source-is-off".into());
-    }
+    let warning = format!("This gives {name} to {target}. {risk}");
+    confirm_name(&warning, name, args.source_is_off || args.yes)?;
     transfer(capsule, None, &target).await
 }

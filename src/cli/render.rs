@@ -4,10 +4,8 @@
 //! write the output (`output`, `files`) and describe what has changed since the last run (`change`).
 
 mod change;
-pub(super) mod files;
 mod ignored;
 mod output;
-pub(super) mod pki_folder;
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -23,6 +21,7 @@ use super::objects::{self, Objects};
 use super::warnings::{KUBELET, of_each_machine, templates, unknown_settings, warnings};
 use crate::domain::{ControlPlane, Workers};
 use crate::machine_config::Contents;
+use crate::ops::pki_folder::PkiFolder;
 use crate::own_image;
 use crate::pki::secret_names;
 use crate::runtime::clock::Clock;
@@ -30,7 +29,6 @@ use crate::tokens::Token;
 use crate::yaml::to_block_yaml;
 
 use output::{Output, PKI, RenderedMachine, RenderedObject};
-use pki_folder::PkiFolder;
 
 /// Write the files and the user data of every machine, without a cluster.
 ///
@@ -63,7 +61,7 @@ use pki_folder::PkiFolder;
 #[derive(Args)]
 pub(super) struct Render {
     #[command(flatten)]
-    manifests: manifest::Files,
+    manifests: super::args::Files,
 
     /// Output directory: new, empty, or written by render for the same objects.
     #[arg(short, long, value_name = "OUTPUT")]

@@ -11,17 +11,19 @@ use kube::api::{DynamicObject, Patch, PatchParams};
 use kube::{Api, Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 use serde_json::json;
-use tokio::time::sleep;
 
-use super::inventory::{Inventory, SshConfig, ask};
+use super::args::SshConfig;
+use super::inventory::Inventory;
 use super::{manifest, seed};
 use crate::controllers::etcd_cluster::machines_in;
-use crate::deliver::{self, Host, say};
+use crate::deliver::{self, Host};
 use crate::domain::show;
 use crate::objects::{names, release};
+use crate::ops::wait::{Wait, Waiter};
+use crate::reporter::{confirm_name, say};
 
 /// Longer than a drain takes by default.
-const RELEASE_SECONDS: u32 = 30 * 60;
+const RELEASE: Duration = Duration::from_mins(30);
 
 /// Take a machine out of its cluster, and erase Kubernetes on it.
 ///
@@ -47,6 +49,10 @@ pub(super) struct Reset {
     #[arg(short, long, value_name = "FILE", requires = "force")]
     file: Option<PathBuf>,
 
+    /// Do not ask.
+    #[arg(short, long)]
+    yes: bool,
+
     #[command(flatten)]
     ssh: SshConfig,
 
@@ -61,7 +67,7 @@ pub(super) async fn reset(args: Reset) -> Result<(), Box<dyn Error>> {
         None => {
             let (client, namespace) = seed::connect(args.namespace).await?;
             let inventory = Inventory::find(&client, &namespace, &args.name).await?;
-            let seed = Seed::new(client, &namespace, &inventory);
+            let seed = Requests::new(client, &namespace, &inventory);
             (inventory, Some(seed))
         }
     };
@@ -79,10 +85,8 @@ pub(super) async fn reset(args: Reset) -> Result<(), Box<dyn Error>> {
             "has no spare: etcd is one member short until it is back",
         );
     }
-    let question = format!("This erases Kubernetes on `ssh {destination}`. To go on, type {name}:");
-    if ask(&question)? != *name {
-        return Err("nothing was done; type the machine's name".into());
-    }
+    let warning = format!("This erases Kubernetes on `ssh {destination}`.");
+    confirm_name(&warning, name, args.yes)?;
     // Before the cluster loses the machine.
     let ssh = args.ssh.open()?;
     let session = deliver::identified(&ssh, host).await?;
@@ -140,7 +144,7 @@ fn of_manifest(file: PathBuf, name: &str) -> Result<Inventory, Box<dyn Error>> {
 /// Requests the release of a machine, and waits for it. With `gives_up`, its member goes although no other takes its place.
 async fn released(
     inventory: &Inventory,
-    seed: &Seed,
+    seed: &Requests,
     host: &Host,
     gives_up: bool,
 ) -> Result<(), String> {
@@ -168,35 +172,34 @@ async fn released(
             "keeps a healthy member until a spare has taken over: add one to spec.machines, or run this with --return",
         );
     }
-    say(
-        name,
-        &format!("waiting for its release; seedbed explain {object} says what that waits for"),
-    );
-    for _ in 0..RELEASE_SECONDS {
+    let is_released = async || match inventory.secret(api, host).await {
+        Ok(Some(secret)) if release::is_released(&secret) => Ok(()),
         // The API may be away for a moment, if it is that of the same cluster.
-        if let Ok(Some(secret)) = inventory.secret(api, host).await
-            && release::is_released(&secret)
-        {
-            return Ok(());
-        }
-        sleep(Duration::from_secs(1)).await;
-    }
-    if gives_up {
+        _ => Err(Wait::For(format!(
+            "its release; seedbed explain {object} says what that waits for"
+        ))),
+    };
+    let hint = format!(
+        "It was not erased. Run this again, or remove {} from its Secret to keep it",
+        names::ANNOTATION_RELEASE_REQUESTED
+    );
+    let done = Waiter::new(name, RELEASE)
+        .hint(&hint)
+        .until(is_released)
+        .await;
+    if done.is_err() && gives_up {
         seed.announce(inventory, host, false).await?;
     }
-    Err(format!(
-        "{name} is not released yet, and was not erased; run this again, or remove {} from its Secret to keep it",
-        names::ANNOTATION_RELEASE_REQUESTED
-    ))
+    done
 }
 
 /// The objects whose annotations tell the operator about a reset.
-struct Seed {
+struct Requests {
     secrets: Api<Secret>,
     owners: Api<DynamicObject>,
 }
 
-impl Seed {
+impl Requests {
     fn new(client: Client, namespace: &str, inventory: &Inventory) -> Self {
         Self {
             secrets: Api::namespaced(client.clone(), namespace),
@@ -256,15 +259,12 @@ async fn annotate<K: Resource + Clone + Debug + DeserializeOwned>(
         api.patch_metadata(name, &PatchParams::default(), &patch)
             .await
     };
-    let mut last = String::new();
     // The machine may have had the virtual IP.
-    for _ in 0..15 {
-        match attempt().await {
-            Ok(_) => return Ok(()),
-            Err(kube::Error::Api(status)) if status.code < 500 => return Err(status.message),
-            Err(error) => last = super::reason(&error),
-        }
-        sleep(Duration::from_secs(2)).await;
-    }
-    Err(last)
+    let patiently = async || match attempt().await {
+        Err(kube::Error::Api(status)) if status.code < 500 => Err(Wait::Failed(status.message)),
+        done => Ok(done.map(drop)?),
+    };
+    Waiter::new(name, Duration::from_secs(60))
+        .until(patiently)
+        .await
 }

@@ -1,207 +1,161 @@
-//! `seedbed restore`: creates an EtcdRestore, shows its plan, asks, and follows it.
+//! `seedbed restore`: has a seed restore a cluster, or rescues one that manages itself.
 
-use std::error::Error;
 use std::io::Write;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use clap::Args;
-use k8s_openapi::api::core::v1::Secret;
-use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
-use kube::{Api, Client, Resource, ResourceExt};
-use serde_json::json;
 
-use super::inventory::ask;
-use super::seed::{self, Owner};
-use super::{printable, reason};
-use crate::conditions::READY;
-use crate::crd::{
-    EtcdRestore, EtcdRestoreSpec, RestorePhase, RestorePlan, RestoreRole, RestoreSource,
-    RestoredBackup, RestoredCluster, RestoredKind, Survivors,
-};
-use crate::kube_ext::read::{get, list};
-use crate::objects::names::ANNOTATION_APPROVE;
-use crate::runtime::clock::Clock;
-
-const POLL: Duration = Duration::from_millis(500);
-/// How long a restore may be blocked before the command gives up. A status that is some seconds old can block it, too.
-const BLOCKED: Duration = Duration::from_secs(20);
-/// How long the operator may take to notice a new object.
-const UNSEEN: Duration = Duration::from_secs(60);
+use super::args::SiteArgs;
+use super::{printable, seed};
+use crate::crd::{RestorePlan, RestoreRole};
+use crate::deliver::Options;
+use crate::ops::rescue::{self, Request};
+use crate::ops::site::Site;
+use crate::ops::{Result, argument, restore};
 
 /// Repair a lost quorum, or go back to a backup.
 ///
 /// Shows a plan, and stops nothing until you agree. Without --backup, the surviving member with the newest data becomes the first
 /// member of a new etcd cluster. Old data is moved aside, and machines that still run join again. If you interrupt the command,
-/// run it again to go on. Uses the current kubeconfig, which is that of the seed.
+/// run it again to go on.
+///
+/// With --file, for a cluster that manages itself, it needs only SSH, the state directory and your identity. It then also renews
+/// expired certificates, takes the latest backup if no member has survived, and sets up blank servers. With NAME, it uses the
+/// current kubeconfig, which is that of the seed.
 #[derive(Args)]
 pub(super) struct Restore {
     /// Name of a ControlPlane, or else of an EtcdCluster.
-    name: String,
+    #[arg(required_unless_present = "files", conflicts_with = "files")]
+    name: Option<String>,
 
     /// Namespace. Default: the current context's.
-    #[arg(short, long)]
+    #[arg(short, long, conflicts_with = "files")]
     namespace: Option<String>,
 
-    /// Restore this backup, or the `latest`.
-    #[arg(long, value_name = "NAME", requires = "identity")]
+    /// Manifest of a cluster that manages itself. Can be given several times.
+    #[arg(short, long = "file", value_name = "FILE")]
+    files: Vec<PathBuf>,
+
+    /// Restore this backup, or the `latest`. With --file, also a directory of `seedbed backup now --output`.
+    #[arg(long, value_name = "NAME|DIR")]
     backup: Option<String>,
 
-    /// File with the age identity that opens the backup. The seed has it until the restore ends.
-    #[arg(long, value_name = "FILE", requires = "backup")]
+    /// File with the age identity that opens the backup and the keys. A seed has it until the restore ends. Default:
+    /// ~/.config/seedbed/identity.txt, with --file.
+    #[arg(long, value_name = "FILE")]
     identity: Option<PathBuf>,
 
-    /// A machine that must not become the first member, even if it answers. May be repeated.
+    /// A machine that must not become the first member. With --file, it has to be off. May be repeated.
     #[arg(long, value_name = "MACHINE")]
     lost: Vec<String>,
 
     /// Approve the plan without asking. This confirms that unreachable machines are off.
-    #[arg(long)]
+    #[arg(short, long)]
     yes: bool,
+
+    #[command(flatten)]
+    site: SiteArgs,
+
+    #[command(flatten)]
+    options: Options,
 }
 
-pub(super) async fn restore(args: Restore, out: &mut impl Write) -> Result<(), Box<dyn Error>> {
-    let (client, namespace) = seed::connect(args.namespace.clone()).await?;
-    let api: Api<EtcdRestore> = Api::namespaced(client.clone(), &namespace);
-    let all = list(&api, &ListParams::default())
-        .await
-        .map_err(|error| reason(&error))?;
-    let own = all
-        .items
-        .iter()
-        .filter(|one| one.spec.cluster_ref.name == args.name);
-    let name = match own.clone().find(|one| one.phase().is_under_way()) {
-        Some(begun) => {
-            writeln!(out, "EtcdRestore {} is under way.", begun.name_any())?;
-            begun.name_any()
-        }
-        None => create(&args, &client, &namespace).await?,
+pub(super) async fn restore(args: Restore, out: &mut impl Write) -> Result<()> {
+    let Some(name) = &args.name else {
+        let site = args.site.open(&args.files, args.identity.clone())?;
+        let request = Request {
+            backup: args.backup.as_deref(),
+            lost: &args.lost,
+            has_agreed: args.yes,
+            options: &args.options,
+        };
+        let show = |plan: &RestorePlan| {
+            Ok(writeln!(
+                out,
+                "{}",
+                printable(&described(site.name(), plan, true))
+            )?)
+        };
+        let done = Box::pin(rescue::restore(&site, &request, show)).await?;
+        return Ok(write!(
+            out,
+            "{}",
+            printable(&rescued(&site, done.as_ref()))
+        )?);
     };
-    let done = follow(&api, &name, &args, out).await?;
-    let to_do = done.status.iter().flat_map(|status| &status.to_do);
+    if args.backup.is_some() != args.identity.is_some() {
+        let message = "--backup and --identity need each other, unless --file is given\n";
+        clap::Error::raw(clap::error::ErrorKind::MissingRequiredArgument, message).exit();
+    }
+    let (client, namespace) = seed::connect(args.namespace.clone()).await?;
+    let request = restore::Request {
+        cluster: name,
+        backup: args.backup.as_deref().zip(args.identity.as_deref()),
+        lost: &args.lost,
+        has_agreed: args.yes,
+    };
+    let show = |plan: &RestorePlan| {
+        Ok(writeln!(
+            out,
+            "\n{}",
+            printable(&described(name, plan, false))
+        )?)
+    };
+    let to_do = Box::pin(restore::restore(&client, &namespace, &request, show)).await?;
     let to_do: Vec<String> = to_do
+        .iter()
         .map(|text| format!("  - {}\n", printable(text)))
         .collect();
-    let (cluster, to_do) = (&args.name, to_do.concat());
-    writeln!(
+    Ok(writeln!(
         out,
-        "\netcd of {cluster} is restored. Its API server starts, and the other machines join one by one:\n\n  \
-         seedbed status {cluster} -n {namespace}\n\nLeft for you:\n{to_do}"
-    )?;
-    Ok(())
+        "\netcd of {name} is restored. Its API server starts, and the other machines join one by one:\n\n  \
+         seedbed status {name} -n {namespace}\n\nLeft for you:\n{}",
+        to_do.concat()
+    )?)
 }
 
-/// Creates the EtcdRestore and the Secret that it owns. Returns its name.
-async fn create(
-    args: &Restore,
-    client: &Client,
-    namespace: &str,
-) -> Result<String, Box<dyn Error>> {
-    let kind = match seed::required_owner(client, namespace, &args.name).await? {
-        Owner::ControlPlane(_) => RestoredKind::ControlPlane,
-        Owner::EtcdCluster(_) => RestoredKind::EtcdCluster,
-    };
-    let identity = args
-        .identity
-        .as_deref()
-        .map(super::backup::identity_text)
-        .transpose()?;
-    let now = Clock::system().now().strftime("%Y%m%d-%H%M%S");
-    let name = format!("{}-{now}", args.name);
-    let secret_name = format!("{name}.identity");
-    let backup = args.backup.clone().map(|name| RestoredBackup {
-        name,
-        identity_secret_name: secret_name.clone(),
-    });
-    let spec = EtcdRestoreSpec {
-        cluster_ref: RestoredCluster {
-            kind,
-            name: args.name.clone(),
-        },
-        source: RestoreSource {
-            survivors: backup.is_none().then_some(Survivors {}),
-            backup,
-        },
-        lost_machines: args.lost.clone(),
-    };
-    let (api, params) = (
-        Api::namespaced(client.clone(), namespace),
-        PostParams::default(),
+/// What to say at the end of a rescue. Without a `plan`, new certificates were enough.
+fn rescued(site: &Site, plan: Option<&RestorePlan>) -> String {
+    let kubeconfig = site.state.file("kubeconfig");
+    let kubeconfig = std::path::absolute(&kubeconfig).unwrap_or(kubeconfig);
+    let mut text = format!(
+        "\n{} is back, and manages itself.\n\n  export KUBECONFIG={}\n  seedbed status {0} -n {}\n",
+        site.name(),
+        argument(&kubeconfig),
+        site.namespace()
     );
-    let created = api.create(&params, &EtcdRestore::new(&name, spec)).await;
-    let created: EtcdRestore = created.map_err(|error| reason(&error))?;
-    if let Some(identity) = identity {
-        let mut secret = Secret {
-            string_data: Some([("identity".to_owned(), (*identity).clone())].into()),
-            ..Secret::default()
-        };
-        secret.metadata.name = Some(secret_name);
-        secret.metadata.owner_references =
-            Some(created.controller_owner_ref(&()).into_iter().collect());
-        let secrets: Api<Secret> = Api::namespaced(client.clone(), namespace);
-        secrets
-            .create(&params, &secret)
-            .await
-            .map_err(|error| reason(&error))?;
-    }
-    Ok(name)
-}
-
-/// Asks for the approval, and prints what happens until the restore has completed. Deletes one that is not approved.
-async fn follow(
-    api: &Api<EtcdRestore>,
-    name: &str,
-    args: &Restore,
-    out: &mut impl Write,
-) -> Result<EtcdRestore, Box<dyn Error>> {
-    let clock = Clock::system();
-    let (mut told, mut phase, mut since) = (String::new(), None, clock.monotonic());
-    let why = loop {
-        let restore = get(api, name).await.map_err(|error| reason(&error))?;
-        let status = restore.status.clone().unwrap_or_default();
-        if phase != status.phase {
-            (phase, since) = (status.phase, clock.monotonic());
-        }
-        let lasted = clock.monotonic().saturating_sub(since);
-        let ready = status.conditions.iter().find(|one| one.type_ == READY);
-        let message = printable(ready.map_or("", |ready| &ready.message));
-        let approved = restore.annotations().get(ANNOTATION_APPROVE);
-        match (phase, status.plan) {
-            (Some(RestorePhase::Completed), _) => return Ok(restore),
-            (None, _) if lasted > UNSEEN => {
-                break "no operator has looked at the restore; see whether one runs and watches this namespace".to_owned();
-            }
-            (Some(RestorePhase::Blocked), _) if lasted > BLOCKED => break message,
-            (Some(RestorePhase::AwaitingApproval), Some(plan)) if approved != Some(&plan.hash) => {
-                writeln!(out, "\n{}", printable(&described(&args.name, &plan)))?;
-                if !args.yes && ask(&format!("Type {} to go on:", args.name))? != args.name {
-                    break "not approved, so nothing has changed".to_owned();
-                }
-                let patch = Patch::Merge(
-                    json!({"metadata": {"annotations": {ANNOTATION_APPROVE: plan.hash}}}),
-                );
-                api.patch(name, &PatchParams::default(), &patch)
-                    .await
-                    .map_err(|error| reason(&error))?;
-            }
-            (None | Some(RestorePhase::AwaitingApproval), _) => {}
-            (Some(RestorePhase::Blocked), _) if lasted < BLOCKED / 4 => {}
-            _ if message == told => {}
-            _ => {
-                writeln!(out, "{message}")?;
-                told = message;
-            }
-        }
-        tokio::time::sleep(POLL).await;
+    let Some(plan) = plan else {
+        return text;
     };
-    api.delete(name, &DeleteParams::default())
-        .await
-        .map_err(|error| reason(&error))?;
-    Err(why.into())
+    let off = plan
+        .machines
+        .iter()
+        .filter(|row| row.role == RestoreRole::Off);
+    let (former, off): (Vec<_>, Vec<_>) = off.partition(|row| row.name == row.address);
+    let [former, off] = [former, off].map(|rows| {
+        rows.iter()
+            .map(|row| &*row.name)
+            .collect::<Vec<_>>()
+            .join(", ")
+    });
+    let to_do = [
+        (!off.is_empty()).then(|| format!("Turn on {off} one at a time, and they join by themselves. Or replace them in the manifest, and run seedbed up.")),
+        (!former.is_empty()).then(|| format!("Erase {former} before you turn them on again.")),
+        plan.source_time.as_ref().map(|time| format!("Check volumes, load balancers and credentials that have changed since {time}.")),
+        Some("Once you are sure of the result, delete the old data: member.* in etcd's data directory on each machine.".to_owned()),
+    ];
+    text.push_str("\nLeft for you:\n");
+    text.extend(
+        to_do
+            .into_iter()
+            .flatten()
+            .map(|line| format!("  - {line}\n")),
+    );
+    text
 }
 
-/// A plan, for the person who approves it.
-fn described(cluster: &str, plan: &RestorePlan) -> String {
+/// A plan, for the person who approves it. `sets_up`: the command sets up a new founder itself.
+fn described(cluster: &str, plan: &RestorePlan, sets_up: bool) -> String {
     let source = match &plan.source_time {
         Some(time) => format!("backup {}, taken at {time}", plan.source),
         None => format!("the data on {}", plan.source),
@@ -215,6 +169,7 @@ fn described(cluster: &str, plan: &RestorePlan) -> String {
     let rows = plan.machines.iter().map(|machine| {
         let what = match machine.role {
             RestoreRole::Founder => "starts the new cluster",
+            RestoreRole::NewFounder if sets_up => "is set up, and starts the new cluster",
             RestoreRole::NewFounder => {
                 "MUST BE OFF; starts the new cluster once you have installed it again"
             }

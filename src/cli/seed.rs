@@ -1,44 +1,12 @@
-//! The seed of the current kubeconfig, for commands that read its objects.
+//! The flags that choose a seed, and a namespace in it.
 
-use std::error::Error;
-use std::fmt::Debug;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::PathBuf;
 
 use clap::Args;
-use k8s_openapi::NamespaceResourceScope;
-use kube::config::{InferConfigError, Kubeconfig, KubeconfigError};
-use kube::{Api, Client, Resource};
-use serde::de::DeserializeOwned;
+use kube::Client;
 
-use crate::crd::{ControlPlane, EtcdCluster};
-use crate::domain::show;
-use crate::kube_ext::guarded::Guarded;
-use crate::kube_ext::{client, kubeconfig};
-
-/// A hint for people who have forgotten the namespace.
-const ELSEWHERE: &str = "give --namespace to look in another one";
-
-/// A cluster that is its own seed has no status that could say this.
-pub(super) const RESCUE: &str =
-    "If it manages itself and has lost quorum, restore it from another seed as docs/moving.md says";
-
-/// Why there is no client for the seed.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum ConnectError {
-    #[error("cannot tell which cluster to ask: {0}; set KUBECONFIG, or give --kubeconfig")]
-    Config(String),
-    #[error("cannot set up a client for the API server: {0}")]
-    Client(String),
-}
-
-impl From<InferConfigError> for ConnectError {
-    /// kube's own message is about pods first, and may quote a key.
-    fn from(error: InferConfigError) -> Self {
-        let why = load(None, None).err();
-        Self::Config(why.unwrap_or_else(|| error.to_string()))
-    }
-}
+use crate::kube_ext::kubeconfig;
+pub(super) use crate::ops::connect::*;
 
 // No doc comment: clap would take it for the help of the program.
 #[derive(Args)]
@@ -68,96 +36,6 @@ impl Choice {
     }
 }
 
-fn load(file: Option<&Path>, context: Option<String>) -> Result<kube::Config, String> {
-    let read = file.map_or_else(Kubeconfig::read, Kubeconfig::read_from);
-    let mut read = read.map_err(|error| match error {
-        KubeconfigError::ReadConfig(why, file) => {
-            format!("cannot read the kubeconfig {}: {why}", file.display())
-        }
-        // The parser's error may quote a key.
-        KubeconfigError::Parse(_) => "the kubeconfig is malformed".to_owned(),
-        other => other.to_string(),
-    })?;
-    let known: Vec<String> = read.contexts.iter().map(|one| show(&one.name)).collect();
-    let known = match &known[..] {
-        [] => "it has no contexts".to_owned(),
-        known => format!("it has {}", known.join(", ")),
-    };
-    let name = context.or(read.current_context.take());
-    let name = name.ok_or_else(|| format!("the kubeconfig has no current context ({known})"))?;
-    let shown = show(&name);
-    if read.contexts.iter().all(|one| one.name != name) {
-        return Err(format!("the kubeconfig has no context {shown} ({known})"));
-    }
-    read.current_context = Some(name);
-    kubeconfig::config(&read).ok_or_else(|| {
-        format!("context {shown} has no cluster, or its server, CA or proxy cannot be read")
-    })
-}
-
-/// A request that got no answer. kube's errors do not say where it went, and users have two clusters.
-#[derive(Debug, thiserror::Error)]
-#[error(
-    "cannot reach the seed at {server}: {why}; check that it is up, or choose another with --context or --kubeconfig. {RESCUE}"
-)]
-pub(super) struct Unreachable {
-    server: String,
-    why: String,
-}
-
-impl Unreachable {
-    fn or_else(server: String, error: kube::Error) -> kube::Error {
-        if !matches!(error, kube::Error::Service(_) | kube::Error::HyperError(_)) {
-            return error;
-        }
-        let first: &dyn Error = &error;
-        let causes = std::iter::successors(Some(first), |error| (*error).source());
-        let why = causes.last().unwrap_or(first).to_string();
-        let why = why.replace("deadline has elapsed", "timed out");
-        kube::Error::Service(Box::new(Self { server, why }))
-    }
-}
-
-/// Host and port of the seed's API server.
-pub(super) async fn server() -> Result<String, ConnectError> {
-    Ok(server_of(&kubeconfig::infer().await?))
-}
-
-fn server_of(config: &kube::Config) -> String {
-    let url = &config.cluster_url;
-    let authority = url.authority().map_or("", |authority| authority.as_str());
-    // Without a user and password.
-    authority.rsplit('@').next().unwrap_or_default().to_owned()
-}
-
-/// A client, and the namespace to look in: the current context's unless one is given.
-pub(super) async fn connect(namespace: Option<String>) -> Result<(Client, String), ConnectError> {
-    let config = kubeconfig::infer().await?;
-    let namespace = namespace.unwrap_or_else(|| config.default_namespace.clone());
-    let server = server_of(&config);
-    let client = client::patient(config);
-    let client = client.map_err(|error| ConnectError::Client(super::reason(&error)))?;
-    let naming = tower::service_fn(move |request| {
-        let (client, server) = (client.clone(), server.clone());
-        async move {
-            let answer = client.send(request).await;
-            answer.map_err(|error| Unreachable::or_else(server, error))
-        }
-    });
-    Ok((Client::new(naming, &namespace), namespace))
-}
-
-/// The objects of a kind in one namespace, or in all.
-pub(super) fn api<K>(client: &Client, namespace: Option<&str>) -> Api<K>
-where
-    K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
-{
-    match namespace {
-        Some(namespace) => Api::namespaced(client.clone(), namespace),
-        None => Api::all(client.clone()),
-    }
-}
-
 // No doc comment: clap would take it for the help of the command.
 #[derive(Args)]
 pub(super) struct Scope {
@@ -176,66 +54,4 @@ impl Scope {
         let (client, namespace) = connect(self.namespace).await?;
         Ok((client, (!self.all_namespaces).then_some(namespace)))
     }
-}
-
-/// The object that control-plane or etcd machines belong to.
-pub(super) enum Owner {
-    ControlPlane(Arc<ControlPlane>),
-    EtcdCluster(Arc<EtcdCluster>),
-}
-
-/// The ControlPlane of this name, or else the EtcdCluster, if there is one. The order matters,
-/// because an EtcdCluster that a ControlPlane owns has no machines of its own.
-pub(super) async fn owner_of_machines(
-    client: &Client,
-    namespace: &str,
-    name: &str,
-) -> Result<Option<Owner>, Box<dyn Error>> {
-    if let Some(found) = find(client, namespace, name).await? {
-        return Ok(Some(Owner::ControlPlane(found)));
-    }
-    let found = find(client, namespace, name).await?;
-    Ok(found.map(Owner::EtcdCluster))
-}
-
-/// The same for a command that needs one.
-///
-/// # Errors
-/// There is neither.
-pub(super) async fn required_owner(
-    client: &Client,
-    namespace: &str,
-    name: &str,
-) -> Result<Owner, Box<dyn Error>> {
-    let found = owner_of_machines(client, namespace, name).await?;
-    let nothing = || {
-        format!(
-            "there is no ControlPlane {name:?} in namespace {namespace:?}, nor an EtcdCluster; {ELSEWHERE}"
-        )
-    };
-    Ok(found.ok_or_else(nothing)?)
-}
-
-/// The message that no object of this name has machines.
-pub(super) fn nothing(name: &str, namespace: &str) -> String {
-    format!(
-        "there is no ControlPlane {name:?} in namespace {namespace:?}, nor an EtcdCluster or a NodePool; {ELSEWHERE}"
-    )
-}
-
-/// An object, if it exists.
-pub(super) async fn find<K>(
-    client: &Client,
-    namespace: &str,
-    name: &str,
-) -> Result<Option<Arc<K>>, Box<dyn Error>>
-where
-    K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
-    K: Clone + Debug + DeserializeOwned,
-{
-    let api: Api<Guarded<K>> = Api::namespaced(client.clone(), namespace);
-    let found = api.get_opt(name).await;
-    let found = found.map_err(|error| super::reason(&error))?;
-    let object = found.map(|found| found.object).transpose();
-    Ok(object.map_err(|unreadable| unreadable.error)?)
 }

@@ -10,6 +10,7 @@ mod table;
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::io::{self, IsTerminal, Write};
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
@@ -20,6 +21,7 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
 use self::overview::{Cluster, Fleet};
+use super::args::SiteArgs;
 use super::explain::Explained;
 use super::output::{Answer, Output, Text, Tone};
 use super::{plan, seed};
@@ -28,6 +30,8 @@ use crate::crd::{ControlPlane, EtcdCluster, NodePool};
 use crate::kube_ext::guarded::Guarded;
 use crate::kube_ext::owner;
 use crate::objects::{kept, names};
+use crate::ops::site::Site;
+use crate::ops::{argument, rescue};
 use crate::report::Outcome;
 use crate::runtime::clock::Clock;
 
@@ -52,6 +56,18 @@ pub(super) struct Status {
 
     #[command(flatten)]
     scope: seed::Scope,
+
+    /// Manifest of a cluster that manages itself, in place of a kubeconfig. If its API is down, this asks the machines over SSH,
+    /// and says what to do. Can be given several times.
+    #[arg(short, long = "file", value_name = "FILE", conflicts_with_all = ["name", "namespace", "all_namespaces"])]
+    files: Vec<PathBuf>,
+
+    /// With --file: the identity that opens the keys. Default: ~/.config/seedbed/identity.txt.
+    #[arg(long, value_name = "FILE", requires = "files")]
+    identity: Option<PathBuf>,
+
+    #[command(flatten)]
+    site: SiteArgs,
 
     /// Keep running, and show each change and the progress of rollouts.
     #[arg(short, long)]
@@ -90,6 +106,11 @@ const ANYWHERE: &str = "`seedbed status -A` lists those of every namespace";
 
 /// Prints the state of one control plane or of several. The exit code is that of the worst one.
 pub(super) async fn status(args: Status, out: &mut impl Write) -> Result<ExitCode, Box<dyn Error>> {
+    if !args.files.is_empty() {
+        let site = args.site.open(&args.files, args.identity)?;
+        let read = async || Box::pin(of_site(&site, &args.files)).await;
+        return args.output.show(args.watch, read, out).await;
+    }
     let (client, namespace) = args.scope.connect().await?;
     let (reader, namespace) = (Reader::new(client), namespace.as_deref());
     let is_final_text = !args.watch && args.output.is_text();
@@ -104,6 +125,32 @@ pub(super) async fn status(args: Status, out: &mut impl Write) -> Result<ExitCod
         }
     };
     args.output.show(args.watch, read, out).await
+}
+
+/// The usual tree, or why the API is down.
+async fn of_site(site: &Site, files: &[PathBuf]) -> Result<Answer, Box<dyn Error>> {
+    let access = site.access().await?;
+    let cluster = site.cluster(&access).await?;
+    if let Ok(client) = cluster.ready().await
+        && !rescue::is_under_way(site)
+    {
+        return Box::pin(named(&Reader::new(client), site.name(), site.namespace())).await;
+    }
+    let files = files.iter().map(|file| format!(" -f {}", argument(file)));
+    let command = format!("seedbed restore{}", files.collect::<String>());
+    let diagnosis = rescue::diagnose(site, &cluster, &access.ca_pem)
+        .await?
+        .naming(&command);
+    let mut text = Text::default();
+    text.push_headed(
+        Tone::Critical,
+        &format!("{} needs you: {diagnosis}\n", site.name()),
+    );
+    Ok(Answer::new(
+        text,
+        json!(diagnosis),
+        Outcome::ActionNeeded.exit_code(),
+    ))
 }
 
 pub(super) fn nothing_in(namespace: Option<&str>) -> String {

@@ -105,8 +105,8 @@ pub(super) fn check(
         match stage(target, facts) {
             Stage::Done => continue,
             Stage::OtherCluster => {
-                let text = "has files of another cluster; to give that one up, run seedbed reset with --force. If seedbed up has \
-                            made it, give the same --state as then";
+                let text = "has files of another cluster; if seedbed up has made it, give the same --state as then. If kubeadm has, \
+                            seedbed adopt takes it over. Otherwise choose another machine";
                 machine.note(None, false, text);
                 continue;
             }

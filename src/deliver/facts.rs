@@ -15,7 +15,7 @@ use crate::runtime::clock::Clock;
 pub struct Facts {
     values: BTreeMap<String, Vec<String>>,
     /// Seconds by which its clock is at least ahead of ours, or behind.
-    pub(super) skew: i64,
+    pub(crate) skew: i64,
 }
 
 /// A file system that the kubelet or the runtime uses. Sizes are in KiB.
@@ -35,11 +35,18 @@ pub(super) async fn ask(session: &Session, needs: &Needs) -> Result<Facts, SshEr
         resolv_conf,
         &shared.unwrap_or_default(),
     ];
+    gather(session, include_str!("facts.sh"), &arguments).await
+}
+
+/// The facts that a script prints, one of which is the `time`.
+pub(crate) async fn gather(
+    session: &Session,
+    script: &str,
+    arguments: &[&str],
+) -> Result<Facts, SshError> {
     let clock = Clock::system();
     let before = clock.now().as_second();
-    let lines = session
-        .run(include_str!("facts.sh"), &arguments, &[])
-        .await?;
+    let lines = session.run(script, arguments, &[]).await?;
     let mut facts = Facts::parse(lines.iter().map(String::as_str));
     let time: i64 = facts.number("time").unwrap_or_default();
     facts.skew = time.saturating_sub(time.clamp(before, before.max(clock.now().as_second())));

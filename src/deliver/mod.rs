@@ -11,7 +11,6 @@ mod run;
 mod ssh;
 pub(crate) mod trouble;
 
-use std::io::{self, Write};
 use std::net::IpAddr;
 use std::path::PathBuf;
 
@@ -23,8 +22,9 @@ use self::checks::{Finding, Stage};
 use self::facts::Facts;
 pub(crate) use self::program::{Program, REPOSITORY};
 pub(crate) use self::ssh::{Session, Ssh, SshError};
-use crate::domain::{show, untrusted};
+use crate::domain::show;
 use crate::machine_config::script::{Needs, PROGRESS};
+use crate::reporter::say;
 
 /// A machine of a spec, and how to reach it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -280,10 +280,4 @@ fn gathered(outcomes: Vec<Result<(), String>>) -> Result<(), DeliverError> {
         true => Ok(()),
         false => Err(DeliverError::Failed(failures.join("\n"))),
     }
-}
-
-/// Prints a line of progress about a machine or an object. A machine may have written the text.
-pub(crate) fn say(about: &str, text: &str) {
-    // Nobody may be reading any more, which must not end what is under way.
-    let _ = writeln!(io::stderr(), "{about}: {}", untrusted(text, 1024));
 }

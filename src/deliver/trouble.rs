@@ -5,6 +5,7 @@ use futures::future::join_all;
 use super::facts::Facts;
 use super::{Host, Ssh};
 use crate::domain::{HostPort, untrusted};
+use crate::reporter::say;
 
 /// Why something has not happened yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,6 +31,24 @@ impl Cause {
                 .take(3)
                 .map(|line| untrusted(line, 400))
                 .collect(),
+        }
+    }
+
+    pub(crate) fn lines(&self) -> Vec<String> {
+        let quote = self
+            .quote
+            .iter()
+            .map(|line| format!("{}: > {line}", self.machine));
+        [format!("{}: {}", self.machine, self.text)]
+            .into_iter()
+            .chain(quote)
+            .collect()
+    }
+
+    pub(crate) fn report(&self) {
+        say(&self.machine, &self.text);
+        for line in &self.quote {
+            say(&self.machine, &format!("> {line}"));
         }
     }
 }
@@ -66,7 +85,9 @@ fn judge(machines: &[(&str, Facts)], ports: &[Port], has_api: bool) -> Vec<Cause
     let should_answer = |port: &&Port| match &port.machine {
         None => has_api,
         Some(owner) => machines.iter().any(|(name, facts)| {
-            name == owner && facts.has("port", &format!("{:04X}", port.at.port))
+            // The virtual IP has the API server's port, too.
+            let places = [port.at.to_string(), format!("*:{}", port.at.port)];
+            name == owner && places.iter().any(|at| facts.has("listens", at))
         }),
     };
     let mut causes = Vec::new();
@@ -126,7 +147,8 @@ mod tests {
             causes.into_iter().map(|it| it.text).collect::<String>()
         };
         assert_eq!(found("", false), "");
-        assert!(found("@port 094C", false).starts_with("b listens at 10.0.0.2:2380"));
+        assert_eq!(found("@listens 10.0.0.10:2380", false), "");
+        assert!(found("@listens 10.0.0.2:2380", false).starts_with("b listens at 10.0.0.2:2380"));
         assert!(found("", true).starts_with("the endpoint api:6443"));
     }
 }

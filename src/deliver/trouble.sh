@@ -10,13 +10,15 @@ for unit in containerd kubelet; do
         auto-restart* | failed) journal $unit | grep -v "^$unit.service\|^St[a-z]* $unit\|^Stopped\|^Started" | tail -n 2 | each $unit ;;
     esac
 done
-journal kubelet | sed -n 's/.*\(failed to pull.*\)/\1/p' | tail -n 1 | tr -d '\134' | sed 's/"* pod=.*//' | each pull
+# The log also has images that have come since, as Seedbed's own does after the kubelet has started.
+images=$(timeout 5 ctr -n k8s.io images list -q | sed 's/.*/image "&"/')
+journal kubelet | sed -n 's/.*\(failed to pull.*\)/\1/p' | tr -d '\134' | grep -vF "${images:-no images}" | tail -n 1 | sed 's/"* pod=.*//' | each pull
 journal kubelet | sed -n 's/.*CrashLoopBackOff.* pod="\([^"]*\)".*/\1/p' | sort -u | head -n 8 | while IFS=/ read -r namespace pod; do
     # shellcheck disable=SC2012 # The kubelet has named these files.
     log=$(ls -t "/var/log/pods/${namespace}_$pod"_*/*/*.log | head -n 1)
     tail -n 3 "$log" | cut -d' ' -f4- | each "crash $pod"
 done
-cat /proc/net/tcp /proc/net/tcp6 | awk '$4 == "0A" { sub(".*:", "", $2); print $2 }' | sort -u | each port
+ss -Hltn | awk '{ sub(/^(0\.0\.0\.0|\[::\]):/, "*:", $4); print $4 }' | each listens
 for target; do
     # shellcheck disable=SC2016,SC2086
     timeout 3 bash -c ': <"/dev/tcp/$1/$2"' bash $target || echo "@silent $target" &

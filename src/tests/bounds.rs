@@ -323,7 +323,7 @@ fn is_accepted(bound: Bound, size: usize) -> Option<bool> {
         Bound::ScrapesPerSecond => {
             !is_waited_for(1010, crate::runtime::health::tests::scraped(size))
         }
-        Bound::ManifestBytes => crate::cli::manifest::is_read(&" ".repeat(size)),
+        Bound::ManifestBytes => crate::ops::manifest::is_read(&" ".repeat(size)),
         Bound::CapsuleBytes => {
             let mut text = include_bytes!("../../fuzz/corpus/capsule/control-plane").to_vec();
             text.resize(size, b' ');
@@ -331,7 +331,7 @@ fn is_accepted(bound: Bound, size: usize) -> Option<bool> {
         }
         Bound::ManifestNodes => {
             let text = format!("[{}]", vec!["1"; size - 1].join(","));
-            crate::cli::manifest::is_read(&text)
+            crate::ops::manifest::is_read(&text)
         }
         Bound::KubeadmConfigBytes => {
             let mut text =

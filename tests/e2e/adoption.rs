@@ -114,7 +114,7 @@ fn refuses_before_it_changes_anything(site: &Site) -> Result<()> {
     )?;
     refuses(
         &edited("s/ubuntu@10.0.0.14/nobody@10.0.0.14/"),
-        "server-4: `ssh nobody@10.0.0.14` fails",
+        "server-4: `ssh nobody@10.0.0.14` failed",
     )?;
     let (server, key) = (&site.servers.servers[1], "/etc/kubernetes/pki/etcd/ca.key");
     server.shell_output(&format!("mv {key} /root/key"))?;

@@ -49,7 +49,7 @@ fn a_lost_quorum_is_repaired_with_one_command_and_the_old_members_join_again() {
             .err()
             .context("nobody has approved")?;
         ensure!(
-            format!("{unapproved:#}").contains("nothing has changed"),
+            format!("{unapproved:#}").contains("nothing was done"),
             "{unapproved:#}"
         );
         ensure!(set_aside(survivor)? == 0 && cluster.etcd_status()?["clusterID"] == old);

@@ -261,7 +261,10 @@ fn manages_itself(site: &Site) -> Result<()> {
     }
 
     let plain = site.run("grep -rlE 'PRIVATE KEY|tls.key' prod.seedbed; ls prod.seedbed")?;
-    ensure!(plain == "keys.age\nkubeconfig\nvalues.yaml", "{plain}");
+    ensure!(
+        plain == "keys.age\nkubeconfig\nrecipients.txt\nvalues.yaml",
+        "{plain}"
+    );
     let copy = "age -d -i .config/seedbed/identity.txt prod.seedbed/keys.age | sed -n 's/^ *secrets.json: //p' | base64 -d";
     site.run(&format!(
         r#"{copy} | grep -qF "$(kubectl -n clusters get secret prod-ca -o 'jsonpath={{.data.tls\.key}}')""#
@@ -431,7 +434,7 @@ impl Site<'_> {
         Ok(said)
     }
 
-    fn attempt(&self, line: &str) -> Result<(bool, String)> {
+    pub fn attempt(&self, line: &str) -> Result<(bool, String)> {
         let script = format!("cd; export KUBECONFIG={KUBECONFIG}; exec 2>&1; {line}");
         let done = self
             .servers

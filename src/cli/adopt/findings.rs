@@ -3,8 +3,8 @@
 use std::fmt::Display;
 
 use super::Result;
-use crate::deliver::say;
 use crate::domain::untrusted;
+use crate::reporter::say;
 
 /// What people are told. Machines have written parts of it.
 #[derive(Default)]

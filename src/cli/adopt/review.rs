@@ -11,14 +11,14 @@ use super::found::Found;
 use super::keys::{self, Given, Keys};
 use super::meaning::{DROP_IN, PACKAGED_DROP_IN, difference};
 use super::{Result, obstacles};
-use crate::cli::machines::{self, Rendered};
-use crate::cli::manifest::Manifest;
-use crate::cli::objects::{self, Objects};
 use crate::domain::{ControlPlane, InitialCluster, InitialClusterState, Member, is_below};
 use crate::machine::{
     AGENT_MANIFEST, ETCD_GUARD, KUBELET_DROP_IN, KUBELET_FILES, MachineSpec, NodeFile, adopted,
     seen_folders,
 };
+use crate::ops::machines::{self, Rendered};
+use crate::ops::manifest::Manifest;
+use crate::ops::objects::{self, Objects};
 use crate::pki::inventory::machine_leaves;
 use crate::pki::plan::{PkiStep, plan};
 use crate::pki::{Leaf, valid_until};

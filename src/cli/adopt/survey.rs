@@ -9,12 +9,12 @@ use super::found::Found;
 use super::meaning::PACKAGED_DROP_IN;
 use super::{Adopt, Result, obstacles};
 use crate::bounds::Bound;
-use crate::cli::inventory::Inventory;
-use crate::cli::manifest::Manifest;
 use crate::cli::{seed, told};
 use crate::deliver::{Host, Session, Ssh};
 use crate::domain::show;
 use crate::machine::KUBELET_FILES;
+use crate::ops::inventory::Inventory;
+use crate::ops::manifest::Manifest;
 
 const READ: &str = include_str!("read.sh");
 const LOOK: &str = concat!(include_str!("look.sh"), include_str!("read.sh"));

@@ -18,34 +18,35 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{
 use kube::api::{Patch, PatchParams};
 use kube::{Api, ResourceExt};
 use serde_json::json;
-use tokio::time::sleep;
 
 use super::api::{CONTROL_PLANE, Workload};
 use super::review::{Review, Work};
 use super::survey::{AT_ONCE, Survey, inventories};
 use super::{Adopt, Result, examine, obstacles};
 use crate::capsule::{Capsule, Owner};
-use crate::cli::kubeconfig::{Access, signer};
-use crate::cli::manifest::Manifest;
-use crate::cli::move_cluster::seed::Seed;
-use crate::cli::move_cluster::transfer::transfer;
-use crate::cli::up::cluster::Cluster;
-use crate::cli::up::operator::Operator;
-use crate::cli::up::state::{self, State};
 use crate::conditions::{AGENTS_CONNECTED, READY, UP_TO_DATE, is_true};
 use crate::controllers::etcd_cluster::BackupRecord;
 use crate::crd::{ControlPlane, Founding, FoundingMember, Ledger, MemberSlot, NodePool};
-use crate::deliver::{self, Delivery, Program, Ssh, say};
+use crate::deliver::{self, Delivery, Program, Ssh};
 use crate::domain::shell_word;
 use crate::machine::{AGENT_MANIFEST, NodeFile};
 use crate::membership::LedgerRecord;
 use crate::objects::kept::Kept;
 use crate::objects::names;
 use crate::objects::secrets::SecretMaker;
+use crate::ops::access::{Access, signer};
+use crate::ops::cluster::Cluster;
+use crate::ops::manifest::Manifest;
+use crate::ops::operator::Operator;
+use crate::ops::seed::Seed;
+use crate::ops::state::State;
+use crate::ops::transfer::transfer;
+use crate::ops::wait::{Wait, Waiter};
 use crate::pki::inventory::kubelet_client;
 use crate::pki::issue::issue_leaf;
 use crate::pki::secret_names::PkiSecret;
 use crate::pki::{Ca, valid_until};
+use crate::reporter::{confirm, say, step};
 use crate::runtime::clock::Clock;
 use crate::workload::{FIELD_MANAGER, NodeMarks, node_marks, running_config};
 
@@ -77,42 +78,53 @@ pub(super) async fn take_over(args: &Adopt, mut manifest: Manifest, ssh: &Ssh) -
     .await?;
 
     let seed = outside.unwrap_or_else(|| Seed::over(workload.client.clone(), &namespace));
-    let mut own = None;
+    let mut state = None;
     if let Some(program) = &program {
-        let state = State::open(
-            args.state
-                .clone()
-                .unwrap_or_else(|| format!("{name}.seedbed").into()),
-        )?;
-        let recipients = state::recipients(args.recipients.clone())?;
-        Box::pin(install(&manifest, &review, &workload, program, &state, ssh)).await?;
+        let state = state.insert(State::at(args.state.clone(), &name));
+        state.lock()?;
+        state.add_recipients(&args.recipients, &manifest)?;
+        step(
+            "install the operator",
+            install(&manifest, &review, &workload, program, state, ssh),
+        )
+        .await?;
         let annotations = manifest.control_planes[0].annotations_mut();
         annotations.insert("seedbed.dev/protected".to_owned(), "true".to_owned());
-        own = Some((state, recipients));
     }
-    mark(&workload, &review).await?;
-    mark_kube_proxy(&workload, &review).await?;
-    let mut said = Box::pin(transfer(capsule(&manifest, &review)?, None, &seed)).await?;
+    step("label the Nodes", mark(&workload, &review)).await?;
+    step("mark kube-proxy", mark_kube_proxy(&workload, &review)).await?;
+    let said = step(
+        "store the keys",
+        transfer(capsule(&manifest, &review)?, None, &seed),
+    )
+    .await?;
+    step("read the keys back", read_back(&seed, &survey, &mut review)).await?;
+    step(
+        "add the agents",
+        add_agents(args, &manifest, &survey, &review, &seed, ssh),
+    )
+    .await?;
+    step(
+        "wait for the operator",
+        settled(&seed, &manifest, review.renews),
+    )
+    .await?;
+    let Some(state) = state else {
+        return Ok(said);
+    };
+    let save = async || state.refresh(&seed.client(), &name, &namespace).await;
+    Waiter::new(&name, REVIVAL).until(save).await?;
+    Ok(state.summary(&name, &namespace))
+}
 
-    // An earlier run may have stored other leaves than this one has issued.
+/// An earlier run may have stored other leaves than this one has issued.
+async fn read_back(seed: &Seed, survey: &Survey, review: &mut Review) -> Result<()> {
+    let name = review.control_plane().name.clone();
     for (secret, data) in &mut review.keys.0 {
         let stored = seed.get::<Secret>(&secret.name(&name)).await?;
         *data = stored.and_then(|stored| stored.data).unwrap_or_default();
     }
-    review.compare(&survey.machines, Clock::system().now())?;
-    add_agents(args, &manifest, &survey, &review, &seed, ssh).await?;
-    let object = settled(&seed, &manifest, review.renews).await?;
-    if let Some((state, recipients)) = own {
-        let copy = object
-            .status
-            .and_then(|status| status.kept?.secret_name)
-            .unwrap_or_default();
-        let secrets = Api::<Secret>::namespaced(seed.client(), &namespace);
-        let admin = Access::read(&secrets, &name).await?;
-        state.keep(&secrets.get(&copy).await?, &admin, &recipients)?;
-        said = state.summary(&name, &namespace);
-    }
-    Ok(said)
+    review.compare(&survey.machines, Clock::system().now())
 }
 
 /// Looks, and asks. A cluster with expired certificates is brought back, and looked at again. `program` is to become its image.
@@ -163,9 +175,10 @@ async fn confirmed(
                 Seed::to_string,
             );
             let count = survey.machines.len();
-            args.confirm(&format!(
-                "Store the keys of {name} in {to}, and add agents to {count} machines?"
-            ))?;
+            confirm(
+                &format!("Store the keys of {name} in {to}, and add agents to {count} machines?"),
+                args.yes,
+            )?;
         }
         match workload {
             Some(workload) if !review.has_expired() => return Ok((survey, workload, review)),
@@ -206,17 +219,17 @@ async fn revive(survey: &Survey, review: &Review) -> Result<()> {
         scripts.push(work.has_expired.then(|| script + "restart\n"));
     }
     run(survey, scripts, "renewing its certificates").await?;
-    say(&control_plane.name, "waiting for its API servers");
-    let deadline = clock.monotonic() + REVIVAL;
-    while !survey.workload().await?.is_some_and(|it| it.is_whole()) {
-        if clock.monotonic() > deadline {
-            return Err("the certificates are new, but not all API servers are ready; give every machine of the control plane, \
-                        see journalctl -u kubelet there, and run the same command again"
-                .into());
-        }
-        sleep(Duration::from_secs(1)).await;
-    }
-    Ok(())
+    let are_ready = async || match survey.workload().await {
+        Ok(Some(workload)) if workload.is_whole() => Ok(()),
+        Ok(_) => Err(Wait::For("its API servers".to_owned())),
+        Err(error) => Err(Wait::Failed(error.to_string())),
+    };
+    let hint = "The certificates are new. Give every machine of the control plane, see journalctl -u kubelet there, and run the \
+                same command again";
+    Ok(Waiter::new(&control_plane.name, REVIVAL)
+        .hint(hint)
+        .until(are_ready)
+        .await?)
 }
 
 /// Installs the operator in the cluster itself, as `seedbed up` does.
@@ -237,8 +250,7 @@ async fn install(
     let operator = Operator::new(review.control_plane(), program);
     if operator.is_due(&cluster).await? {
         deliver::bring_image_if(ssh, &hosts, program, "kubernetes").await?;
-        operator.prepare(&cluster, manifest, ssh, true).await?;
-        state.write("values.yaml", operator.values().as_bytes())?;
+        operator.prepare(&cluster, state).await?;
         operator.install(&cluster).await?;
     }
     Ok(())

@@ -74,7 +74,7 @@ fn look(machines: &[Found], days: i64) -> Result<(String, Review), String> {
         draft.fit(now)?;
         let review = Review::new(&mut draft.manifest()?, machines, now)?;
         review.findings.tell()?;
-        super::Result::Ok((draft.text()?, review))
+        super::Result::<_>::Ok((draft.text()?, review))
     };
     all().map_err(|error| error.to_string())
 }

@@ -15,17 +15,18 @@ use tokio::time::sleep;
 use super::api::{Workload, nodes};
 use super::survey::{AT_ONCE, Survey, inventories};
 use super::{Adopt, Result, obstacles};
-use crate::cli::manifest::Manifest;
-use crate::cli::move_cluster::check::is_at_rest;
-use crate::cli::move_cluster::seed::{Run, Seed};
-use crate::cli::up::operator::{self, NAMESPACE, RELEASE};
 use crate::conditions::Reason;
 use crate::crd::{ControlPlane, EtcdCluster, NodePool, all_crds};
-use crate::deliver::{Ssh, say};
+use crate::deliver::Ssh;
 use crate::kube_ext::call::reason;
 use crate::objects::names::{self, ANNOTATION_MOVED_TO};
+use crate::ops::manifest::Manifest;
+use crate::ops::operator::{self, NAMESPACE, RELEASE};
+use crate::ops::seed::{Run, Seed};
+use crate::ops::transfer::check::is_at_rest;
 use crate::pki::Ca;
 use crate::pki::secret_names;
+use crate::reporter::say;
 use crate::workload::node_pool_objects;
 
 const GIVEN_BACK: (&str, &str) = (ANNOTATION_MOVED_TO, "kubeadm, by seedbed adopt --undo");
@@ -57,9 +58,10 @@ pub(super) async fn undo(args: &Adopt, manifest: &Manifest, ssh: &Ssh) -> Result
         .await?;
     let uninstalls = args.seed.is_none() && !is_shared(&workload.client, &name, &namespace).await?;
     let count = survey.machines.len();
-    args.confirm(&format!(
-        "Remove Seedbed from {count} machines, and {name} with its keys from {seed}?"
-    ))?;
+    crate::reporter::confirm(
+        &format!("Remove Seedbed from {count} machines, and {name} with its keys from {seed}?"),
+        args.yes,
+    )?;
 
     if let Some((_, pools)) = &objects {
         let runs =

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::text::{Hunks, hunks};
-use crate::cli::machines::{Agents, Rendered};
 use crate::cli::printable;
 use crate::machine::MachineSpec;
+use crate::ops::machines::{Agents, Rendered};
 use crate::yaml::to_block_yaml;
 
 /// Most names in a list. Further ones are only counted.

@@ -11,12 +11,12 @@ use kube::api::ListParams;
 use kube::{Api, Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 
-use crate::cli::manifest::{Manifest, title};
 use crate::cli::reason;
 use crate::cli::seed::{ConnectError, connect};
 use crate::crd::{ControlPlane, EtcdCluster, NodePool};
 use crate::kube_ext::guarded::Guarded;
 use crate::kube_ext::read::{Foreign, get_opt};
+use crate::ops::manifest::{Manifest, title};
 use crate::resolve::fields::ContentKind;
 
 #[derive(Debug, thiserror::Error)]

@@ -6,12 +6,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use zeroize::Zeroizing;
 
-use crate::cli::machines::Credentials;
-use crate::cli::manifest::Manifest;
-use crate::cli::objects::Objects;
 use crate::domain::{
     Etcd, EtcdCredentials, InitialCluster, Machine, NodeName, UserFile, sha256_hex,
 };
+use crate::ops::machines::Credentials;
+use crate::ops::manifest::Manifest;
+use crate::ops::objects::Objects;
 use crate::pki::state::Signers;
 use crate::pki::{
     Authority, Ca, CertSpec, ClusterPki, EncryptionKeys, KeyPair, Leaf, MachinePki,

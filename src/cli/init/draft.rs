@@ -28,6 +28,8 @@ pub(super) struct Cluster<'a> {
     pub version: KubeVersion,
     pub virtual_ip: Option<IpAddr>,
     pub endpoint: Option<&'a str>,
+    /// Who can decrypt backups.
+    pub recipients: &'a [String],
     pub control_plane: &'a [Server<'a>],
     pub workers: &'a [Server<'a>],
 }
@@ -75,6 +77,10 @@ pub(super) fn manifest(cluster: &Cluster<'_>) -> Result<String, String> {
         cluster.control_plane,
         "    source:\n      url: {}\n",
     );
+    text.push_str("  # Hourly, encrypted, on these machines. To keep one elsewhere: seedbed backup now --output DIR\n  backup:\n    machines: {}\n    recipients:\n");
+    for recipient in cluster.recipients {
+        let _ = writeln!(text, "    - {}", scalar(recipient));
+    }
     let _ = writeln!(
         text,
         "  addons:\n  - name: network\n    contentFrom:\n      configMapKeyRef: {{name: {}, key: flannel.yaml}}",

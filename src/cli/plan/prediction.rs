@@ -7,12 +7,12 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use kube::ResourceExt;
 
-use crate::cli::machines::Rendered;
 use crate::crd::{AgentStatus, RolloutReboot, RolloutStrategy};
 use crate::domain::{NodeName, Rollout};
 use crate::machine::{
     Account, Impact, KnownRevisions, MachineSpec, Overwritten, ReportedFile, RestartStep, Wanted,
 };
+use crate::ops::machines::Rendered;
 use crate::rollout::group::{GroupMachine, MachineGroup};
 
 /// The objects as they are, and as they would be.

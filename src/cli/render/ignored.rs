@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::error::Error;
 
-use crate::cli::manifest::Manifest;
-use crate::cli::objects::{self, Objects};
 use crate::crd::Check;
 use crate::domain::ProblemReason;
 use crate::kube_ext::call::with_causes;
+use crate::ops::manifest::Manifest;
+use crate::ops::objects::{self, Objects};
 
 /// For each ignored check, what stops the manifest if that one applies: problems of specs, or else the first fault of a patched
 /// file. `fault` renders objects, and returns why that fails.

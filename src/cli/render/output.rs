@@ -12,12 +12,12 @@ use std::path::{Component, Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use super::change;
-use super::files::{
+use crate::machine::MachineSpec;
+use crate::machine_config::MachineConfig;
+use crate::ops::files::{
     FileError, context, make_folder, private_folder, remove, remove_folder, replace_folder,
     set_mode, write_file,
 };
-use crate::machine::MachineSpec;
-use crate::machine_config::MachineConfig;
 
 /// Name of the record.
 const RECORD: &str = ".seedbed-render.json";

@@ -9,6 +9,7 @@ use crate::controllers::backups::in_words;
 use crate::crd::{MachineConfigFormat, MachineStatus, MemberStatus};
 use crate::domain::NodeName;
 use crate::objects::ledger::is_restored;
+use crate::objects::names;
 use crate::pki::secret_names;
 use crate::report::control_plane::{Report, View, expected_secrets, summary};
 use crate::report::etcd_cluster::Health;
@@ -129,8 +130,30 @@ fn backups(view: &View) -> Option<Item> {
     let none = if has_failed { "none known" } else { "none yet" };
     Some(Item {
         text: format!("Backups: {}", newest.as_deref().unwrap_or(none)),
-        below: below.into_iter().collect(),
+        below: below.into_iter().chain(off_the_machines(view)).collect(),
     })
+}
+
+/// Backups on the machines are lost with them.
+fn off_the_machines(view: &View) -> Option<Item> {
+    let (object, etcd) = (
+        &view.control_plane,
+        view.etcd.as_ref().ok().and_then(Option::as_ref),
+    );
+    let (spec, annotations) = match etcd.filter(|_| !object.spec.has_stacked_etcd()) {
+        Some(etcd) => (&etcd.spec.backup, etcd.annotations()),
+        None => (&object.spec.backup, object.annotations()),
+    };
+    spec.as_ref()?.machines.as_ref()?;
+    let taken = annotations.get(names::ANNOTATION_BACKUP_DOWNLOADED);
+    Some(Item::leaf(match taken.and_then(|time| time.parse().ok()) {
+        Some(time) => format!(
+            "the newest backup off the machines is {} old",
+            span(view.now, time)
+        ),
+        None => "no backup is off the machines; take one with: seedbed backup now --output DIR"
+            .to_owned(),
+    }))
 }
 
 fn virtual_ip(view: &View) -> Option<Item> {

@@ -417,7 +417,7 @@ fn a_cluster_that_manages_itself_is_taken_over_while_it_is_down_and_given_back()
         inside.patch::<ControlPlane>("prod", &daily).await?;
         user.is_refused(
             "backup now prod -n clusters --timeout 1s",
-            "has not read the last change",
+            "the operator to read the last change",
         )?;
         api.process.kill()?;
         etcd.process.kill()?;

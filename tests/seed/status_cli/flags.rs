@@ -128,7 +128,7 @@ fn the_seed_is_chosen_as_with_kubectl_and_bad_input_gets_a_next_step() {
                 "cannot reach the seed at 127.0.0.1:1: Connection refused",
                 "--context",
             ),
-            ("restore prod", "has lost quorum", "docs/moving.md"),
+            ("restore prod", "cannot reach the seed", "seedbed status -f"),
             (
                 "dashboard",
                 "cannot reach the seed at 127.0.0.1:1",

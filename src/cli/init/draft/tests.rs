@@ -24,6 +24,7 @@ fn spec(virtual_ip: &str, facts: &[String]) -> ControlPlaneSpec {
         version: "v1.37.1".parse().unwrap(),
         virtual_ip: virtual_ip.parse().ok(),
         endpoint: None,
+        recipients: &[format!("age1{}", "q".repeat(58))],
         control_plane,
         workers,
     });

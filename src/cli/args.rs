@@ -1,0 +1,93 @@
+//! Flags that several commands have.
+
+use std::io;
+use std::path::PathBuf;
+
+use clap::Args;
+
+use crate::backup::Store;
+use crate::deliver::Ssh;
+use crate::ops::site::Site;
+use crate::ops::{Result, backups, manifest};
+
+// No doc comment: clap would take it for the help of the command.
+#[derive(Args)]
+pub(super) struct Files {
+    /// Manifest with the objects. Can be given several times; "-" reads standard input.
+    #[arg(
+        short,
+        long = "file",
+        alias = "filename",
+        value_name = "FILE",
+        required = true
+    )]
+    pub(super) files: Vec<PathBuf>,
+}
+
+// No doc comment: clap would take it for the help of the command.
+#[derive(Args)]
+pub(super) struct SshConfig {
+    /// Configuration file for ssh, in place of ~/.ssh/config.
+    #[arg(long, value_name = "FILE")]
+    ssh_config: Option<PathBuf>,
+}
+
+impl SshConfig {
+    pub(super) fn open(&self) -> io::Result<Ssh> {
+        Ssh::new(self.ssh_config.as_deref())
+    }
+}
+
+// No doc comment: clap would take it for the help of the command.
+#[derive(Args)]
+pub(super) struct SiteArgs {
+    /// Directory with the kubeconfig and the encrypted copy of the keys, for --file. Default: NAME.seedbed.
+    #[arg(long, value_name = "DIR", requires = "files")]
+    state: Option<PathBuf>,
+
+    #[command(flatten)]
+    pub ssh: SshConfig,
+}
+
+impl SiteArgs {
+    /// The cluster that `up` or `adopt` has made from these files.
+    pub(super) fn open(&self, files: &[PathBuf], identity: Option<PathBuf>) -> Result<Site> {
+        let manifest = manifest::as_written(files)?;
+        Site::new(manifest, self.state.clone(), identity, self.ssh.open()?)
+    }
+}
+
+// No doc comment: clap would take it for the help of the command.
+#[derive(Args)]
+pub(super) struct StoreArgs {
+    /// Find the backups by spec.backup in this manifest, without a seed. Those on machines are read over SSH. The key of a bucket
+    /// comes from its Secret in the manifest, or else from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Can be given several times.
+    #[arg(short, long = "file", value_name = "FILE")]
+    pub files: Vec<PathBuf>,
+
+    /// Read the backups in this directory, without a seed: a download that was made without --identity, or NAMESPACE/NAME on
+    /// the operator's volume.
+    #[arg(long, value_name = "DIRECTORY", conflicts_with = "files")]
+    directory: Option<PathBuf>,
+}
+
+impl StoreArgs {
+    /// The store of the ControlPlane or EtcdCluster `name`; `None` if the arguments name none. `namespace` counts instead of
+    /// that in the manifest.
+    pub(super) async fn open(
+        &self,
+        name: &str,
+        namespace: Option<&str>,
+        ssh: &Ssh,
+    ) -> Result<Option<Store>> {
+        if let Some(directory) = &self.directory {
+            return Ok(Some(Store::directory(directory.clone(), None, name)?));
+        } else if self.files.is_empty() {
+            return Ok(None);
+        }
+        let manifest = manifest::as_written(&self.files)?;
+        backups::of_manifest(&manifest, name, namespace, ssh)
+            .await
+            .map(Some)
+    }
+}

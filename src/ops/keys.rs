@@ -1,0 +1,108 @@
+//! The keys of a cluster, opened on this computer. They stay in memory.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::Secret;
+use kube::ResourceExt;
+
+use super::Result;
+use super::access::{Access, signer};
+use crate::backup::Owner;
+use crate::capsule::Capsule;
+use crate::crd::{Founding, KeyAlgorithm};
+use crate::domain::ControlPlane;
+use crate::membership::LedgerRecord;
+use crate::pki::inventory::{OperatorIdentity, operator_client};
+use crate::pki::issue::issue_leaf;
+use crate::pki::state::{PkiState, SecretData, Secrets};
+use crate::pki::{Ca, KeyPair, certificates_in_der, secret_names};
+use crate::runtime::clock::Clock;
+
+/// Of the certificates that a command signs for itself.
+const VALIDITY: Duration = Duration::from_hours(4);
+
+pub(crate) struct Keys {
+    /// Where they are from, for people.
+    pub source: String,
+    cluster: String,
+    secrets: BTreeMap<String, Secret>,
+    ledger: Option<String>,
+}
+
+impl Keys {
+    /// Of two `secrets` with one name, the later counts.
+    pub(crate) fn new(
+        source: String,
+        cluster: &str,
+        secrets: impl IntoIterator<Item = Secret>,
+        ledger: Option<String>,
+    ) -> Self {
+        Self {
+            source,
+            cluster: cluster.to_owned(),
+            secrets: secrets
+                .into_iter()
+                .map(|one| (one.name_any(), one))
+                .collect(),
+            ledger,
+        }
+    }
+
+    pub(crate) fn of_capsule(source: String, cluster: &str, capsule: Capsule) -> Self {
+        let secrets = capsule.user_secrets.into_iter().chain(capsule.secrets);
+        Self::new(source, cluster, secrets, capsule.ledger)
+    }
+
+    fn data(&self, name: &str) -> Option<SecretData> {
+        self.secrets.get(name)?.data.clone()
+    }
+
+    pub(crate) fn signer(&self, ca: Ca) -> Result<KeyPair> {
+        let name = secret_names::ca(&self.cluster, ca);
+        let data = self
+            .data(&name)
+            .ok_or_else(|| format!("{} has no Secret {name}", self.source))?;
+        Ok(signer(&name, &data)?)
+    }
+
+    /// Credentials like the operator's, which need no role.
+    pub(crate) fn client(&self, identity: OperatorIdentity) -> Result<Access> {
+        let spec = operator_client(identity);
+        let (ca, now) = (self.signer(spec.signer)?, Clock::system().now());
+        let own = issue_leaf(&spec, &ca, KeyAlgorithm::EcdsaP256, VALIDITY, now)?;
+        Ok(Access::of(&ca.certificate_pem, &own))
+    }
+
+    /// Whose backups are of this cluster.
+    pub(crate) fn owner(&self) -> Option<Owner> {
+        Owner::of(
+            self.secrets
+                .get(&secret_names::ca(&self.cluster, Ca::Etcd))?,
+        )
+    }
+
+    /// How etcd was founded first. No restore changes that.
+    pub(crate) fn founding(&self) -> Result<Founding> {
+        let record = self
+            .ledger
+            .as_deref()
+            .and_then(|text| serde_json::from_str::<LedgerRecord>(text).ok());
+        Ok(record
+            .ok_or_else(|| format!("{} has no record of etcd", self.source))?
+            .founding)
+    }
+
+    pub(crate) fn state(&self, control_plane: &ControlPlane) -> PkiState {
+        let Ok(secrets) =
+            Secrets::of_control_plane(control_plane, |name| Ok::<_, Infallible>(self.data(name)));
+        PkiState::read(&self.cluster, &secrets)
+    }
+}
+
+/// Whether two PEM texts begin with the same certificate.
+pub(crate) fn is_same_ca(one: &str, other: &str) -> bool {
+    let first = |pem| certificates_in_der(pem).ok()?.into_iter().next();
+    first(one).is_some() && first(one) == first(other)
+}

@@ -1,0 +1,327 @@
+//! Gives a cluster whose API is back to its own operator, which changes nothing until the ledger has the new cluster.
+
+use std::collections::BTreeSet;
+
+use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::core::v1::Node;
+use kube::api::{ListParams, Patch, PatchParams, PostParams};
+use kube::{Api, Client, Resource, ResourceExt};
+use serde_json::json;
+
+use super::journal::{Approved, Journal};
+use super::survey::Machine;
+use super::{Rescue, etcd, versions};
+use crate::conditions::{PAUSED, is_true};
+use crate::controllers::etcd_cluster::plan::inputs::last_generation;
+use crate::controllers::etcd_cluster::plan::restored::{SKIPPED_GENERATIONS, refounded};
+use crate::crd::{ControlPlane, EtcdCluster, EtcdRestore, RestorePhase, RestoreRole};
+use crate::deliver::{self, Program};
+use crate::domain::{peer_url, rfc3339};
+use crate::objects::{ledger, names};
+use crate::ops::operator::{self, Operator, label_founder};
+use crate::ops::wait::{Wait, of_status};
+use crate::ops::{Result, completion};
+use crate::reporter::say;
+use crate::runtime::clock::Clock;
+
+pub(super) struct HandOver<'a> {
+    rescue: &'a Rescue<'a>,
+    journal: &'a Journal,
+    /// The revision at which the API came back. Whatever is older may be from before the outage.
+    since: i64,
+}
+
+impl<'a> HandOver<'a> {
+    /// Waits for the API.
+    pub(super) async fn begin(rescue: &'a Rescue<'a>, journal: &'a Journal) -> Result<Self> {
+        let revision = async |client| {
+            let listed = Api::<Node>::all(client)
+                .list_metadata(&ListParams::default().limit(1))
+                .await?;
+            Ok(number(listed.metadata.resource_version))
+        };
+        let since = rescue.cluster.wait(rescue.site.name(), revision).await?;
+        say(rescue.site.name(), "the API is back");
+        Ok(Self {
+            rescue,
+            journal,
+            since,
+        })
+    }
+
+    fn api<K>(&self, client: &Client) -> Api<K>
+    where
+        K: Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()>,
+    {
+        Api::namespaced(client.clone(), self.rescue.site.namespace())
+    }
+
+    pub(super) async fn is_recorded(&self, approved: &Approved) -> Result<bool> {
+        let (name, new) = (self.rescue.site.name(), approved.ids()?.0.to_string());
+        let recorded = async |client| {
+            Ok(self
+                .api::<EtcdCluster>(&client)
+                .get(name)
+                .await?
+                .status
+                .and_then(|status| status.cluster_id))
+        };
+        Ok(self.rescue.cluster.wait(name, recorded).await? == Some(new))
+    }
+
+    /// The objects in a survivor's data are up to date. Those in a backup get the manifest's specs and the machines' versions.
+    pub(super) async fn update(&self, approved: &Approved) -> Result<()> {
+        let Rescue {
+            site,
+            survey,
+            cluster,
+            request,
+            ..
+        } = self.rescue;
+        let (name, founder) = (site.name(), approved.founder()?);
+        let answering = survey.machines.iter().filter(|one| one.facts().is_some());
+        if approved.backup().is_some() || answering.clone().any(Machine::is_blank) {
+            // Blank machines can only get this build, and a backup may have an older one.
+            let program = Program::read(request.options.binary.as_deref())?;
+            let operator = Operator::new(&site.control_plane, &program);
+            if operator.is_due(cluster).await? {
+                let hosts: Vec<_> = answering.map(|one| one.host.clone()).collect();
+                deliver::bring_image(&site.ssh, &hosts, &program).await?;
+                operator.prepare(cluster, &site.state).await?;
+                operator.apply(cluster).await?;
+            }
+        }
+        cluster
+            .wait(&founder.name, async |client| {
+                label_founder(&client, &founder.name).await
+            })
+            .await?;
+        if approved.backup().is_none() {
+            return Ok(());
+        }
+        let raise = async |client: Client| {
+            let (api, mut object) = (self.api::<ControlPlane>(&client), site.object().clone());
+            let mut stored = api.get(name).await?;
+            object.status = stored.status.take();
+            versions::raise(&mut object, survey);
+            stored.status = object.status.take();
+            api.replace_status(name, &PostParams::default(), &stored)
+                .await?;
+            // Its controller does not wait for that of the ControlPlane.
+            let machines =
+                json!({"spec": {"machines": object.spec.machines, "size": object.spec.replicas}});
+            self.api::<EtcdCluster>(&client)
+                .patch(name, &PatchParams::default(), &Patch::Merge(machines))
+                .await?;
+            Ok(object)
+        };
+        let mut manifest = site.manifest.clone();
+        manifest.control_planes[0] = cluster.wait(name, raise).await?;
+        let version = &manifest.control_planes[0].spec.version;
+        if *version != site.object().spec.version {
+            say(
+                name,
+                &format!("warning: the cluster stays at {version}; write that into the manifest"),
+            );
+        }
+        cluster.apply_manifest(&manifest).await?;
+        // They may run pods that the cluster no longer knows, or have lost their Node.
+        for worker in survey
+            .machines
+            .iter()
+            .filter(|one| one.is_worker && one.own().is_some())
+        {
+            let session = site.ssh.connect(&worker.host.destination).await?;
+            session.run("systemctl restart kubelet", &[], &[]).await?;
+        }
+        Ok(())
+    }
+
+    /// Writes the new cluster into the ledger, and leaves an EtcdRestore that stops old members when they come back.
+    pub(super) async fn record(&self, approved: &Approved) -> Result<()> {
+        let (site, ids, mut plan) = (self.rescue.site, approved.ids()?, approved.plan.clone());
+        let (name, mut founder) = (site.name(), approved.founder()?.clone());
+        (founder.role, founder.member) = (RestoreRole::Founder, Some(approved.member.clone()));
+        let mut restore = etcd::object(name, &approved.uid, approved.backup());
+        restore.metadata.uid = None;
+        let record = async |client: Client| {
+            let (api, params) = (self.api::<EtcdCluster>(&client), PostParams::default());
+            let mut stored = api.get(name).await?;
+            let status = stored.status.get_or_insert_default();
+            if status.cluster_id == Some(ids.0.to_string()) {
+                return Ok(());
+            }
+            let old = status.ledger.get_or_insert_default();
+            for row in plan
+                .machines
+                .iter_mut()
+                .filter(|row| row.role == RestoreRole::Off && row.member.is_none())
+            {
+                row.member = ledger::members(old)
+                    .find(|one| one.peer_url == peer_url(&row.address))
+                    .map(|one| one.name);
+            }
+            old.last_generation = Some(
+                etcd::unused_generation(&plan).max(last_generation(old) + SKIPPED_GENERATIONS),
+            );
+            if plan.machines.iter().any(|row| row.role == RestoreRole::Off) {
+                let restores = self.api::<EtcdRestore>(&client);
+                if restores
+                    .get_metadata_opt(&restore.name_any())
+                    .await?
+                    .is_none()
+                {
+                    restores.create(&params, &restore).await?;
+                }
+                let done = json!({"status": {"phase": RestorePhase::Completed, "plan": plan, "conditions": []}});
+                restores
+                    .patch_status(
+                        &restore.name_any(),
+                        &PatchParams::default(),
+                        &Patch::Merge(done),
+                    )
+                    .await?;
+            }
+            let mut joining = plan.clone();
+            joining
+                .machines
+                .retain(|row| row.name != founder.name && row.name != row.address);
+            joining.machines.push(founder.clone());
+            let (why, now) = (
+                "seedbed restore -f was approved".to_owned(),
+                Clock::system().now(),
+            );
+            stored.status = Some(refounded(&stored, &joining, &founder, ids, why, now));
+            api.replace_status(name, &params, &stored).await?;
+            Ok(())
+        };
+        Ok(self.rescue.cluster.wait(name, record).await?)
+    }
+
+    /// Sets up blank machines as the operator asks for them, until all that answer are back.
+    pub(super) async fn complete(&self) -> Result<()> {
+        let Rescue {
+            site,
+            survey,
+            cluster,
+            request,
+            ..
+        } = self.rescue;
+        let is_from_backup = self
+            .journal
+            .restore
+            .as_ref()
+            .is_some_and(|it| it.backup().is_some());
+        if is_from_backup || !self.journal.renewed.is_empty() {
+            // Agents refuse certificates that are older than those which their machines have.
+            let renew = json!({"metadata": {"annotations": {names::ANNOTATION_RENEW: rfc3339(Clock::system().now())}}});
+            let renew = Patch::Merge(renew);
+            let annotate = async |client| {
+                Ok(self
+                    .api::<ControlPlane>(&client)
+                    .patch(site.name(), &PatchParams::default(), &renew)
+                    .await?)
+            };
+            cluster.wait(site.name(), annotate).await?;
+        }
+        let founder = self
+            .journal
+            .restore
+            .as_ref()
+            .and_then(|it| it.founder().ok());
+        let is_done = |one: &&Machine| {
+            !one.is_blank() || founder.is_some_and(|row| row.name == one.host.name)
+        };
+        let done: BTreeSet<String> = survey
+            .machines
+            .iter()
+            .filter(is_done)
+            .map(|one| one.host.name.clone())
+            .collect();
+        let is_back = async |client| self.is_back(client).await;
+        completion::set_up(
+            (cluster, &site.manifest),
+            done,
+            is_back,
+            &site.ssh,
+            request.options,
+        )
+        .await
+    }
+
+    async fn is_back(&self, client: Client) -> Result<(), Wait> {
+        let (name, survey) = (self.rescue.site.name(), &self.rescue.survey);
+        let is_new = |lease: &Lease| number(lease.resource_version()) > self.since;
+        let leases = Api::<Lease>::namespaced(client.clone(), operator::NAMESPACE)
+            .list(&ListParams::default())
+            .await?;
+        let object = self.api::<ControlPlane>(&client).get(name).await?;
+        let is_held = of_status(&object, |status| Some(is_true(&status.conditions, PAUSED)))?;
+        if !leases.iter().any(is_new) || (is_held && object.spec.paused != Some(true)) {
+            return Err(Wait::For("the operator".to_owned()));
+        } else if is_held {
+            return Ok(());
+        }
+        let is_listed = |one: &&Machine| {
+            object
+                .spec
+                .machines
+                .iter()
+                .any(|listed| listed.name == one.host.name)
+        };
+        let answering = survey
+            .servers()
+            .filter(|one| one.facts().is_some())
+            .filter(is_listed)
+            .count();
+        let wanted = answering.min(usize::try_from(object.spec.replicas).unwrap_or_default());
+        let etcd = self.api::<EtcdCluster>(&client).get(name).await?;
+        let voters = ledger::founded(Some(&etcd))
+            .into_iter()
+            .flat_map(ledger::voters)
+            .map(|voter| voter.slot.machine.clone());
+        let is_healthy = |machine: &String| {
+            machine
+                .parse()
+                .is_ok_and(|machine| ledger::is_healthy(Some(&etcd), &machine))
+        };
+        let mut back: Vec<String> = voters.filter(is_healthy).collect();
+        if back.len() < wanted {
+            return Err(Wait::For(format!(
+                "members of etcd to join: {} of {wanted}",
+                back.len()
+            )));
+        }
+        back.extend(
+            survey
+                .machines
+                .iter()
+                .filter(|one| one.is_worker && one.facts().is_some())
+                .map(|one| one.host.name.clone()),
+        );
+        let has_network = object.spec.addons.iter().flatten().next().is_some();
+        for node in &back {
+            let lease = Api::<Lease>::namespaced(client.clone(), "kube-node-lease")
+                .get_opt(node)
+                .await?;
+            let found = Api::<Node>::all(client.clone()).get_opt(node).await?;
+            let mut conditions = found
+                .and_then(|node| node.status?.conditions)
+                .into_iter()
+                .flatten();
+            let is_ready =
+                !has_network || conditions.any(|one| one.type_ == "Ready" && one.status == "True");
+            if !is_ready || !lease.is_some_and(|lease| is_new(&lease)) {
+                return Err(Wait::For(format!("Node {node} to be Ready")));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A resource version, which is etcd's revision.
+fn number(version: Option<String>) -> i64 {
+    version
+        .and_then(|text| text.parse().ok())
+        .unwrap_or_default()
+}

@@ -1,0 +1,170 @@
+//! A cluster that manages itself, as its owner has it: a manifest, a state directory, an identity, and SSH.
+
+use std::cell::OnceCell;
+use std::path::PathBuf;
+
+use kube::ResourceExt;
+
+use super::access::Access;
+use super::cluster::Cluster;
+use super::inventory::Inventory;
+use super::keys::Keys;
+use super::manifest::Manifest;
+use super::state::{KEYS, KUBECONFIG, State};
+use super::{Result, backups, identity, objects, stored};
+use crate::backup::{Identities, LATEST, Store};
+use crate::capsule::Capsule;
+use crate::crd;
+use crate::deliver::{Host, Ssh};
+use crate::domain::ControlPlane;
+use crate::pki::inventory::OperatorIdentity;
+use crate::pki::is_valid_at;
+use crate::runtime::clock::Clock;
+
+pub(crate) struct Site {
+    /// Has one ControlPlane, and every object has its namespace.
+    pub manifest: Manifest,
+    /// Its agents have the default image.
+    pub control_plane: ControlPlane,
+    /// The machines of the control plane, and then the workers.
+    pub hosts: Vec<Host>,
+    pub state: State,
+    pub ssh: Ssh,
+    identity: Option<PathBuf>,
+    /// Standard input can be read only once.
+    identities: OnceCell<Identities>,
+}
+
+impl Site {
+    /// Reads nothing but the manifest, and connects to nothing.
+    pub(crate) fn new(
+        mut manifest: Manifest,
+        state: Option<PathBuf>,
+        identity: Option<PathBuf>,
+        ssh: Ssh,
+    ) -> Result<Self> {
+        let ([object], []) = (&manifest.control_planes[..], &manifest.etcd_clusters[..]) else {
+            return Err("give one ControlPlane and no EtcdCluster; apply others to this cluster once it runs".into());
+        };
+        let state = State::at(state, &object.name_any());
+        manifest.set_namespace(&manifest.namespace().unwrap_or_else(|| "default".to_owned()));
+        let mut hosts = Inventory::of_control_plane(&manifest.control_planes[0]).hosts;
+        hosts.extend(
+            manifest
+                .node_pools
+                .iter()
+                .flat_map(|pool| Inventory::of_pool(pool, None).hosts),
+        );
+        let mut with_images = manifest.clone();
+        with_images.default_agent_images();
+        Ok(Self {
+            control_plane: objects::resolve(&with_images)?.control_planes.remove(0),
+            identities: OnceCell::new(),
+            manifest,
+            hosts,
+            state,
+            ssh,
+            identity,
+        })
+    }
+
+    /// The ControlPlane as it is written.
+    pub(crate) fn object(&self) -> &crd::ControlPlane {
+        &self.manifest.control_planes[0]
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        &self.control_plane.name
+    }
+
+    pub(crate) fn namespace(&self) -> &str {
+        &self.control_plane.namespace
+    }
+
+    /// The hosts of the control plane.
+    pub(crate) fn servers(&self) -> &[Host] {
+        &self.hosts[..self.object().spec.machines.len()]
+    }
+
+    pub(crate) fn hosts_with_agents(&self) -> Vec<Host> {
+        let pools = self
+            .manifest
+            .node_pools
+            .iter()
+            .filter(|pool| pool.spec.has_agent());
+        let workers = pools.flat_map(|pool| Inventory::of_pool(pool, None).hosts);
+        self.servers().iter().cloned().chain(workers).collect()
+    }
+
+    pub(crate) fn identities(&self) -> Result<&Identities> {
+        if let Some(read) = self.identities.get() {
+            return Ok(read);
+        }
+        let read = identity::read(self.identity.as_deref())?;
+        Ok(self.identities.get_or_init(|| read))
+    }
+
+    /// Where `spec.backup` keeps the backups.
+    pub(crate) async fn backups(&self) -> Result<Store> {
+        backups::of_manifest(&self.manifest, self.name(), None, &self.ssh).await
+    }
+
+    /// The keys in the state directory, or else in the newest backup.
+    pub(crate) async fn keys(&self) -> Result<Keys> {
+        let (name, path) = (self.name(), self.state.file(KEYS));
+        if path.exists() {
+            let kept = stored::keys(self.state.path(), name, self.identities()?)?;
+            let secrets = self.manifest.secrets.values().cloned().chain(kept.secrets);
+            return Ok(Keys::new(
+                path.display().to_string(),
+                name,
+                secrets,
+                kept.ledger,
+            ));
+        }
+        let of_backup = async {
+            let store = self.backups().await?;
+            self.keys_in(&store, &store.find(LATEST).await?).await
+        };
+        of_backup.await.map_err(|error| {
+            let (path, kubeconfig) = (path.display(), self.state.file(KUBECONFIG));
+            format!(
+                "there is no {path}, and no backup to take the keys from: {error}. Give the cluster's directory as --state, or \
+                 save an administrator's kubeconfig as {} and run seedbed up",
+                kubeconfig.display()
+            )
+            .into()
+        })
+    }
+
+    pub(crate) async fn keys_in(
+        &self,
+        store: &Store,
+        backup: &crate::backup::Manifest,
+    ) -> Result<Keys> {
+        let capsule = Capsule::from_bytes(&store.capsule(backup, self.identities()?).await?)?;
+        Ok(Keys::of_capsule(
+            format!("backup {}", backup.name),
+            self.name(),
+            capsule,
+        ))
+    }
+
+    /// That of the kubeconfig. If that is lost or has expired, a new one from the keys.
+    pub(crate) async fn access(&self) -> Result<Access> {
+        let soon = Clock::system().now() + super::cluster::TIMEOUT;
+        match self
+            .state
+            .kubeconfig()
+            .filter(|it| is_valid_at(&it.identity.certificate_pem, soon))
+        {
+            Some(access) => Ok(access),
+            None => self.keys().await?.client(OperatorIdentity::WorkloadAdmin),
+        }
+    }
+
+    /// The ways to its API, whether or not that is up.
+    pub(crate) async fn cluster(&self, access: &Access) -> Result<Cluster<'_>> {
+        Cluster::new(&self.control_plane, access, &self.ssh, &self.hosts).await
+    }
+}

@@ -1,0 +1,207 @@
+//! The state directory: a kubeconfig, the chart's values, an encrypted copy of the keys, and who can open that.
+//!
+//! The keys are there in plain text only until the operator has them.
+
+use std::cell::OnceCell;
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+
+use k8s_openapi::api::core::v1::Secret;
+use kube::{Api, Client, ResourceExt};
+use serde_json::json;
+
+use super::Result;
+use super::access::Access;
+use super::files::{FileError, context, private_folder, remove_folder, replace_folder, write_file};
+use super::identity::{self, Recipient};
+use super::keys::is_same_ca;
+use super::manifest::Manifest;
+use super::wait::{Wait, of_status};
+use crate::backup;
+use crate::crd::{ControlPlane, ControlPlaneStatus};
+use crate::pki::{Ca, secret_names};
+use crate::yaml::to_yaml;
+
+const PKI: &str = "pki";
+/// Exists from the moment at which a machine may have these keys.
+pub(crate) const KUBECONFIG: &str = "kubeconfig";
+pub(crate) const KEYS: &str = "keys.age";
+/// One public key in each line, as `age -R` reads them.
+const RECIPIENTS: &str = "recipients.txt";
+
+pub(crate) struct State {
+    path: PathBuf,
+    cluster: String,
+    lock: OnceCell<File>,
+}
+
+impl State {
+    /// The `given` directory, or else that of this cluster. It may not exist.
+    pub(crate) fn at(given: Option<PathBuf>, cluster: &str) -> Self {
+        Self {
+            path: given.unwrap_or_else(|| format!("{cluster}.seedbed").into()),
+            cluster: cluster.to_owned(),
+            lock: OnceCell::new(),
+        }
+    }
+
+    /// Makes the directory, and keeps other commands out of it.
+    pub(crate) fn lock(&self) -> Result<()> {
+        private_folder(&self.path)?;
+        let lock = context("open", &self.path, File::open(&self.path))?;
+        let busy = |_| format!("another seedbed uses {}; wait for it", self.path.display());
+        lock.try_lock().map_err(busy)?;
+        self.lock.get_or_init(|| lock);
+        if !self.file(".gitignore").exists() {
+            self.write(".gitignore", b"/kubeconfig\n/pki\n/.*pki\n")?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    pub(crate) fn file(&self, name: &str) -> PathBuf {
+        self.path.join(name)
+    }
+
+    pub(crate) fn write(&self, name: &str, content: &[u8]) -> Result<(), FileError> {
+        write_file(&self.file(name), 0o600, content)
+    }
+
+    /// What the kubeconfig has, even if it has expired.
+    pub(crate) fn kubeconfig(&self) -> Option<Access> {
+        Access::parse(&fs::read(self.file(KUBECONFIG)).ok()?)
+    }
+
+    /// Whether machines may have keys that are still only here. Keys beside the kubeconfig of another cluster are from a run that
+    /// was begun without this directory, and no machine has them.
+    pub(crate) fn is_founding(&self) -> bool {
+        let ca = self
+            .file(PKI)
+            .join(secret_names::ca(&self.cluster, Ca::Cluster));
+        let ca = fs::read_to_string(ca.join(secret_names::CERTIFICATE)).ok();
+        ca.zip(self.kubeconfig())
+            .is_some_and(|(ca, admin)| is_same_ca(&ca, &admin.ca_pem))
+    }
+
+    /// The folder of the keys. Founders that no machine has heard of are forgotten, so that the manifest may change until then.
+    pub(crate) fn pki(&self) -> Result<PathBuf, FileError> {
+        let pki = self.file(PKI);
+        let is_unused = |entry: &PathBuf| {
+            let is_founding = entry.to_string_lossy().ends_with("-founding.json");
+            is_founding && !self.file(KUBECONFIG).exists()
+        };
+        let entries = fs::read_dir(&pki).into_iter().flatten().flatten();
+        for path in entries.map(|entry| entry.path()).filter(is_unused) {
+            context("remove", &path, fs::remove_file(&path))?;
+        }
+        Ok(pki)
+    }
+
+    pub(crate) fn note_delivery(&self, admin: &Access) -> Result<()> {
+        Ok(self.write(KUBECONFIG, admin.text()?.as_bytes())?)
+    }
+
+    fn recipients(&self) -> Result<BTreeSet<String>> {
+        let path = self.file(RECIPIENTS);
+        let text = match path.exists() {
+            true => context("read", &path, fs::read_to_string(&path))?,
+            false => String::new(),
+        };
+        let lines = text.lines().map(str::trim);
+        Ok(lines
+            .filter(|line| !line.is_empty() && !line.starts_with('#'))
+            .map(str::to_owned)
+            .collect())
+    }
+
+    /// Remembers the `given` recipients, or else the user's own. That is only made if nobody else could open the keys.
+    pub(crate) fn add_recipients(&self, given: &[Recipient], manifest: &Manifest) -> Result<()> {
+        let known = self.recipients()?;
+        let has_none = known.is_empty() && of_backups(&manifest.control_planes[0]).is_empty();
+        let added = match given {
+            [] if has_none => vec![identity::own()?],
+            [] => Vec::from_iter(identity::existing()?),
+            given => given.to_vec(),
+        };
+        let added = added
+            .iter()
+            .map(ToString::to_string)
+            .filter(|one| !known.contains(one));
+        // Appended, so that comments stay.
+        let mut lines: Vec<String> = fs::read_to_string(self.file(RECIPIENTS))
+            .unwrap_or_default()
+            .lines()
+            .map(str::to_owned)
+            .collect();
+        lines.extend(added);
+        Ok(self.write(RECIPIENTS, (lines.join("\n") + "\n").as_bytes())?)
+    }
+
+    /// Stores the operator's present kubeconfig and its copy of the keys.
+    pub(crate) async fn refresh(
+        &self,
+        client: &Client,
+        name: &str,
+        namespace: &str,
+    ) -> Result<(), Wait> {
+        let object = Api::<ControlPlane>::namespaced(client.clone(), namespace)
+            .get(name)
+            .await?;
+        let kept = |status: &ControlPlaneStatus| {
+            let kept = status.kept.as_ref().filter(|_| status.version.is_some());
+            kept?.secret_name.clone()
+        };
+        let secrets = Api::<Secret>::namespaced(client.clone(), namespace);
+        let copy = secrets.get(&of_status(&object, kept)?).await?;
+        let admin = Access::read(&secrets, name).await.map_err(Wait::For)?;
+        self.keep(&copy, &admin, &object)
+            .map_err(|error| Wait::Failed(super::told(&*error)))
+    }
+
+    /// Stores the `copy` encrypted, and deletes the plain keys. Whoever can open backups has these keys anyway.
+    fn keep(&self, copy: &Secret, admin: &Access, object: &ControlPlane) -> Result<()> {
+        let metadata = json!({"name": copy.name_any(), "labels": copy.labels()});
+        let copy =
+            json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": copy.data});
+        let mut recipients = self.recipients()?;
+        recipients.extend(of_backups(object));
+        let sealed = backup::seal(to_yaml(&copy)?.as_bytes(), &Vec::from_iter(recipients));
+        let unusable = |error| format!("{}: {error}", self.file(RECIPIENTS).display());
+        self.write(KEYS, &sealed.map_err(unusable)?)?;
+        self.note_delivery(admin)?;
+        // In one step: half a folder would be taken for keys that are lost.
+        let (pki, aside) = (self.file(PKI), self.file(".gone-pki"));
+        if pki.exists() {
+            replace_folder(&pki, &aside)?;
+        }
+        Ok(remove_folder(&aside)?)
+    }
+
+    /// What to tell the user at the end.
+    pub(crate) fn summary(&self, name: &str, namespace: &str) -> String {
+        let path = std::path::absolute(&self.path).unwrap_or_else(|_| self.path.clone());
+        let [kubeconfig, keys] =
+            [KUBECONFIG, KEYS].map(|file| path.join(file).display().to_string());
+        format!(
+            "{name} is ready, and manages itself.\n\n  export KUBECONFIG={}\n  kubectl get nodes\n  seedbed status {name} -n {namespace}\n\n\
+             Keep a copy of {keys} elsewhere: it has the cluster's keys, encrypted.\n",
+            crate::domain::shell_word(&kubeconfig)
+        )
+    }
+}
+
+/// The recipients of its backups. age cannot mix post-quantum keys with others.
+fn of_backups(object: &ControlPlane) -> Vec<String> {
+    let all = object
+        .spec
+        .backup
+        .iter()
+        .flat_map(|backup| &backup.recipients);
+    all.filter(|one| one.parse::<Recipient>().is_ok())
+        .cloned()
+        .collect()
+}
