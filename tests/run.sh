@@ -15,14 +15,14 @@ default   offline
 default   sim
 default   seed      crd_admission lease operator_seed::publication operator_seed::repair
 default   formats
-default   e2e       servers::two_commands
+default   e2e       servers::two_commands rescue::one_command
 lint      lints
 search    membership_search
 oracles   oracles
 seed      seed      rest crd_admission::static_pods crd_admission::patched_objects
 machines  machines  rest
 e2e       e2e       rest
-recovery  e2e       rescue restore moves membership reprovision
+recovery  e2e       rescue temporary_seed restore moves membership reprovision
 rollouts  e2e       in_place etcd_in_place kubelet worker_kubelets hosts agent renewal
 upgrades  e2e       upgrade older_release earlier_build etcd_reimaged servers::a_cluster_upgrades adoption::an_adopted
 layouts   e2e       hardened external_etcd ip_families keyless any_order field_cases stock_kubeadm servers::a_cluster_with

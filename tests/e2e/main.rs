@@ -64,6 +64,7 @@ mod scan;
 mod servers;
 mod stage;
 mod stock_kubeadm;
+mod temporary_seed;
 mod upgrade;
 mod watch;
 mod worker;

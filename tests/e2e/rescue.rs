@@ -1,140 +1,372 @@
-//! A cluster that manages itself is restored from a temporary seed, with the commands of `docs/moving.md`.
+//! `seedbed status -f` and `seedbed restore -f` on the README's cluster, after it has changed, with an application on it.
 
 use std::fs;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use serde_json::json;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use jiff::{SignedDuration, Timestamp};
+use seedbed::pki::issue::extend;
+use seedbed::pki::{KeyPair, certificates_in_der, is_issued_by};
 use testbed::checkout;
-use testbed::s3::S3;
+use testbed::machine::Machine;
+use testbed::rootfs::Software;
 use testbed::wait::block_until;
 
 use crate::servers::{Site, commands_of_the_readme, on_servers};
 use crate::stage::{MACHINES_LIMIT, tell};
 
-const STATUS: &str = "seedbed status prod -n clusters";
+const BACKUPS: &str = "/var/lib/seedbed/agent/backups";
 
 #[test]
-fn a_spare_server_brings_a_cluster_that_manages_itself_back_to_a_backup() {
+fn one_command_repairs_a_lost_quorum() {
     on_servers(4, "10.0.0.10", |site| {
-        let manual = Manual::for_seed_on(4)?;
+        let [status, restore] = commands_of_the_manual()?;
+        let restore = format!("{restore} --yes");
         found(site)?;
-        let _store = back_up(site)?;
-        site.run("kubectl delete configmap saved")?;
+        refuses(site, &restore, "etcd has a quorum")?;
+        site.run("echo server-3 | seedbed reset prod server-3 -n clusters --return && seedbed deliver prod server-3 -n clusters --yes")?;
+        site.awaits("{.status.readyMachines} {.status.etcdMembers}", "3/3 3/3")?;
+        site.run("kubectl create configmap acknowledged")?;
+        let [first, second, survivor, _] = &site.servers.servers[..] else {
+            unreachable!()
+        };
+        // A follower writes its database within 100 ms.
+        std::thread::sleep(Duration::from_secs(1));
+        first.power_off()?;
+        second.shell_output("systemctl stop kubelet && kill -KILL $(pidof etcd)")?;
 
-        manual.make_seed(site)?;
-        tell("rescue", &manual.outside(site, &manual.from_backup)?);
-        block_until("all machines", MACHINES_LIMIT, || {
-            manual.outside(site, STATUS)
+        with_only_ssh(site, || {
+            refuses(
+                site,
+                &format!("{restore} --lost server-2"),
+                "still reach server-2",
+            )?;
+            second.power_off()?;
+            let said = site.run(&format!("{status}; echo $?"))?;
+            tell("rescue", &said);
+            ensure!(
+                said.contains("has lost its quorum")
+                    && said.contains("seedbed restore -f")
+                    && said.ends_with('2'),
+                "{said}"
+            );
+            let foreign = checkout().join("tests/formats/3");
+            fs::create_dir(site.servers.laptop.file("/root/other"))?;
+            for (from, to) in [
+                ("prod.seedbed/keys.age", "keys.age"),
+                ("identity.txt", "identity"),
+            ] {
+                fs::copy(
+                    foreign.join(from),
+                    site.servers.laptop.file(&format!("/root/other/{to}")),
+                )?;
+            }
+            refuses(
+                site,
+                &format!("{restore} --state other --identity other/identity"),
+                "other keys",
+            )?;
+            site.run("cp -r prod.seedbed colleague")?;
+            interrupted(
+                site,
+                &format!("{restore} --lost server-1 --lost server-2"),
+                |step| match step {
+                    "lock the machines" => refuses(
+                        site,
+                        &format!("{restore} --state colleague"),
+                        "has been restoring",
+                    ),
+                    _ => Ok(()),
+                },
+            )
         })?;
-        manual.give_back(site)?;
-        let data = site.servers.servers[3].file("/var/lib/etcd/member");
-        ensure!(!data.exists(), "the spare server has kept the keys");
-        site.run("seedbed backup now prod -n clusters").map(drop)
+        ensure!(
+            survivor
+                .shell_output("ls -d /var/lib/etcd/member.* | wc -l")?
+                .trim()
+                == "1",
+            "etcd was founded more than once"
+        );
+        site.run("kubectl get configmap acknowledged")?;
+        application_runs(site)?;
+        [first, second].into_iter().try_for_each(Machine::boot)?;
+        is_whole(site, &status)
     });
 }
 
 #[test]
-fn a_reinstalled_server_repairs_the_lost_quorum_of_a_cluster_that_manages_itself() {
-    on_servers(3, "10.0.0.10", |site| {
-        let mut manual = Manual::for_seed_on(3)?;
-        let with_delivery = "seedbed deliver prod server-3 -n clusters --yes; seedbed up";
-        manual.erase = manual.erase.replace("seedbed up", with_delivery);
+fn backups_bring_back_old_data_and_a_cluster_that_has_lost_all_servers() {
+    on_servers(7, "10.0.0.10", |site| {
+        let [status, restore] = commands_of_the_manual()?;
         found(site)?;
-        site.servers.servers[1].power_off()?;
-        site.run("echo server-3 | seedbed reset prod server-3 --force -f cluster.yaml")?;
-        let said = site.fails(STATUS)?;
-        ensure!(said.contains("docs/moving.md"), "{said}");
-
-        manual.make_seed(site)?;
-        tell("rescue", &manual.outside(site, &manual.from_survivor)?);
-        site.servers.servers[1].boot()?;
-        let wait = "kubectl -n clusters wait controlplanes.seedbed.dev/prod --timeout=5m";
-        manual.outside(
-            site,
-            &format!("{wait} --for=jsonpath={{.status.readyMachines}}=2/3"),
+        ensure!(site.run(&status)?.contains("no backup is off the machines"));
+        let newest = site.run(
+            "kubectl create configmap saved >/dev/null && seedbed backup now 2>/dev/null | cut -d' ' -f2",
         )?;
-        manual.give_back(site)
+        for server in &site.servers.servers[..3] {
+            server.shell_output(&format!("test -s {BACKUPS}/{newest}/manifest.json"))?;
+        }
+        site.run("kubectl delete configmap saved")?;
+        site.servers.servers[0].shell_output(&format!("for file in {BACKUPS}/*/snapshot*; do printf rot | dd of=$file bs=1 seek=999 conv=notrunc status=none; done"))?;
+
+        with_only_ssh(site, || {
+            timed(
+                site,
+                &format!("rm -r prod.seedbed && {restore} --backup latest --yes"),
+            )
+        })?;
+        site.run("kubectl get configmap saved && seedbed backup verify prod --directory prod.seedbed/backups --backup $(ls prod.seedbed/backups)")?;
+        is_whole(site, &status)?;
+
+        with_only_ssh(site, || {
+            site.run("seedbed backup now -f cluster.yaml --output offsite")
+                .map(drop)
+        })?;
+        ensure!(
+            site.run(&status)?
+                .contains("the newest backup off the machines")
+        );
+        site.servers.servers[..3]
+            .iter()
+            .try_for_each(Machine::power_off)?;
+        site.run(r"sed -i 's/10\.0\.0\.11/10.0.0.15/; s/10\.0\.0\.12/10.0.0.16/; s/10\.0\.0\.13/10.0.0.17/; s/server-1$/server-5/; s/server-2$/server-6/; s/server-3$/server-7/' cluster.yaml")?;
+        with_only_ssh(site, || {
+            refuses(site, &format!("{restore} --yes"), "--backup")?;
+            interrupted(site, &format!("{restore} --backup offsite --yes"), |_| {
+                Ok(())
+            })
+        })?;
+        let nodes = site.run("kubectl get configmap saved >/dev/null && kubectl get nodes -o jsonpath={.items[*].metadata.name}")?;
+        ensure!(nodes == "server-4 server-5 server-6 server-7", "{nodes}");
+        is_whole(site, &status)
     });
 }
 
+#[test]
+fn certificates_that_have_expired_while_the_cluster_was_off_are_renewed() {
+    on_servers(4, "10.0.0.10", |site| {
+        let [status, restore] = commands_of_the_manual()?;
+        found(site)?;
+        let id =
+            "kubectl -n clusters get etcdclusters.seedbed.dev prod -o jsonpath={.status.clusterID}";
+        let (before, servers) = (site.run(id)?, &site.servers.servers);
+        let mut cas = Vec::new();
+        for name in ["ca", "etcd", "proxy"] {
+            let get = format!("kubectl -n clusters get secret prod-{name} -o");
+            let read = |end| {
+                site.run(&format!(
+                    r"{get} 'jsonpath={{.data.tls\.{end}}}' | base64 -d"
+                ))
+            };
+            cas.push(KeyPair {
+                certificate_pem: read("crt")?,
+                key_pem: read("key")?.into(),
+            });
+        }
+        for server in servers {
+            let files = server.shell_output(
+                "readlink -e /etc/kubernetes/*.conf /var/lib/kubelet/pki/*-current.pem $(find /etc/kubernetes /etc/seedbed -name '*.pem' -o -name '*.crt' ! -name '*ca.crt' ! -name 'ca-*'); true",
+            )?;
+            server.power_off()?;
+            files
+                .lines()
+                .try_for_each(|file| expire(&server.file(file), &cas))?;
+        }
+        expire(
+            &site.servers.laptop.file("/root/prod.seedbed/kubeconfig"),
+            &cas,
+        )?;
+        servers.iter().try_for_each(Machine::boot)?;
+        servers
+            .iter()
+            .try_for_each(|server| server.wait_booted(MACHINES_LIMIT))?;
+
+        with_only_ssh(site, || {
+            refuses(
+                site,
+                &status,
+                "certificates have expired on server-1, server-2, server-3, server-4",
+            )?;
+            interrupted(site, &format!("{restore} --yes"), |_| Ok(()))
+        })?;
+        ensure!(site.run(id)? == before, "etcd was restored");
+        is_whole(site, &status)?;
+        nobody_is_locked_out(site, &cas)
+    });
+}
+
+fn nobody_is_locked_out(site: &Site, cas: &[KeyPair]) -> Result<()> {
+    let [_, up] = commands_of_the_readme()?;
+    let opens = "age -d -i .config/seedbed/identity.txt prod.seedbed/keys.age >/dev/null";
+    site.run(&format!("age-keygen -o ada 2>/dev/null && {up} --recipient $(age-keygen -y ada) && XDG_CONFIG_HOME=/root/b {up}"))?;
+    site.run(&format!(
+        "{opens} && age -d -i ada prod.seedbed/keys.age >/dev/null"
+    ))?;
+    expire(
+        &site.servers.laptop.file("/root/prod.seedbed/kubeconfig"),
+        cas,
+    )?;
+    site.fails("kubectl get nodes")?;
+    for loss in [
+        "true",
+        "rm prod.seedbed/kubeconfig",
+        "rm prod.seedbed/keys.age",
+        "rm -r prod.seedbed",
+    ] {
+        site.run(&format!("{loss} && {up} && kubectl get nodes && {opens}"))?;
+    }
+    let said = site.fails(&format!("XDG_CONFIG_HOME=/root/b {up} --state empty"))?;
+    ensure!(
+        said.contains("--state") && !said.contains("reset"),
+        "{said}"
+    );
+    ensure!(
+        !site.servers.laptop.file("/root/empty/pki").exists(),
+        "new keys were made"
+    );
+    Ok(())
+}
+
+/// Has the first certificate in a file end a minute ago, if one of `cas` has issued it.
+fn expire(path: &std::path::Path, cas: &[KeyPair]) -> Result<()> {
+    let text = fs::read_to_string(path)?;
+    let embedded = text
+        .split_once("client-certificate-data: ")
+        .and_then(|(_, rest)| rest.lines().next());
+    let pem = match embedded {
+        Some(encoded) => String::from_utf8(STANDARD.decode(encoded)?)?,
+        None => text
+            .split_inclusive("-----END CERTIFICATE-----\n")
+            .next()
+            .unwrap_or_default()
+            .to_owned(),
+    };
+    let der = certificates_in_der(&pem)?
+        .into_iter()
+        .next()
+        .unwrap_or_default();
+    let Some(ca) = cas
+        .iter()
+        .find(|ca| is_issued_by(&der, ca.certificate_pem.as_bytes()))
+    else {
+        return Ok(());
+    };
+    let expired = extend(
+        ca,
+        &der,
+        Duration::from_secs(60),
+        Timestamp::now() - SignedDuration::from_mins(2),
+    )?;
+    Ok(fs::write(
+        path,
+        match embedded {
+            Some(encoded) => text.replace(encoded, &STANDARD.encode(expired)),
+            None => text.replace(&pem, &expired),
+        },
+    )?)
+}
+
+/// The two lines that `docs/disaster-recovery.md` begins with.
+fn commands_of_the_manual() -> Result<[String; 2]> {
+    let page = fs::read_to_string(checkout().join("docs/disaster-recovery.md"))?;
+    let block = page.split("```").nth(1).context("no commands")?;
+    let lines = block
+        .lines()
+        .skip(1)
+        .filter_map(|line| Some(line.split('#').next()?.trim().to_owned()));
+    lines
+        .collect::<Vec<_>>()
+        .try_into()
+        .ok()
+        .context("not two commands")
+}
+
+/// The README's cluster with a worker, and a StatefulSet that may run on all four machines.
 fn found(site: &Site) -> Result<()> {
     let [init, up] = commands_of_the_readme()?;
+    let init = init.replace(" >", " --worker ubuntu@10.0.0.14 >");
     site.run(&format!("{init} && fit-to-testbed cluster.yaml && {up}"))?;
-    site.run("kubectl create configmap saved").map(drop)
+    let (labels, image) = (
+        serde_json::json!({"app": "app"}),
+        Software::built()?.tags.pause_reference(),
+    );
+    let application = serde_json::json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "app"}, "spec": {
+        "replicas": 4, "podManagementPolicy": "Parallel", "selector": {"matchLabels": labels},
+        "template": {"metadata": {"labels": labels}, "spec": {
+            "containers": [{"name": "app", "image": image}],
+            "tolerations": [{"key": "node-role.kubernetes.io/control-plane", "operator": "Exists"}],
+        }},
+    }});
+    site.run(&format!("kubectl apply -f - <<<'{application}'"))?;
+    application_runs(site)
 }
 
-/// The blocks of commands in the manual.
-struct Manual {
-    /// Name of the server that becomes the seed.
-    server: String,
-    make_seed: String,
-    from_backup: String,
-    from_survivor: String,
-    give_back: String,
-    erase: String,
+/// All of its pods are ready, on machines that are on.
+fn application_runs(site: &Site) -> Result<()> {
+    block_until("the application", MACHINES_LIMIT, || {
+        let pods = site.run("kubectl get pods -l app=app -o jsonpath={.items[*].status.podIP}")?;
+        ensure!(pods.split(' ').count() == 4, "{pods}");
+        let ping = format!("for pod in {pods}; do ping -c 1 -w 2 $pod || exit; done");
+        site.servers.servers[3].shell_output(&ping).map(drop)
+    })
 }
 
-impl Manual {
-    fn for_seed_on(number: u8) -> Result<Self> {
-        let server = format!("server-{number}");
-        let page = fs::read_to_string(checkout().join("docs/moving.md"))?
-            .replace("10.0.0.14", &format!("10.0.0.1{number}"))
-            .replace("server-4", &server);
-        let (_, section) = page
-            .split_once("## A cluster that manages itself")
-            .context("no such section")?;
-        let mut blocks = section.split("```").filter_map(|it| it.strip_prefix("sh"));
-        let mut next = || anyhow::Ok(blocks.next().context("too few blocks")?.trim().to_owned());
-        Ok(Self {
-            server,
-            make_seed: next()?.replace("seedbed up", "fit-to-testbed rescue.yaml; seedbed up"),
-            from_backup: next()?,
-            from_survivor: next()?,
-            give_back: next()?,
-            erase: next()?,
-        })
-    }
+fn is_whole(site: &Site, status: &str) -> Result<()> {
+    let up_to_date = r#"{.status.conditions[?(@.type=="UpToDate")].status}"#;
+    site.awaits(
+        &format!("{{.status.readyMachines}} {{.status.etcdMembers}} {up_to_date}"),
+        "3/3 3/3 True",
+    )?;
+    block_until("a status without a fault", MACHINES_LIMIT, || {
+        site.run(status)
+    })?;
+    application_runs(site)?;
+    let said = site.run("seedbed backup now")?;
+    ensure!(!said.contains("missing"), "{said}");
+    Ok(())
+}
 
-    fn make_seed(&self, site: &Site) -> Result<()> {
-        site.run(&format!("set -e; {}", self.make_seed)).map(drop)
-    }
+/// The laptop reaches the servers only through the jump host meanwhile.
+fn with_only_ssh(site: &Site, work: impl FnOnce() -> Result<()>) -> Result<()> {
+    site.run("ip address delete 10.0.0.4/24 dev eth0")?;
+    let done = work();
+    site.run("ip address add 10.0.0.4/24 dev eth0")?;
+    done
+}
 
-    /// Runs commands with the temporary seed as the current context.
-    fn outside(&self, site: &Site, block: &str) -> Result<String> {
-        let export = self.make_seed.lines().last().context("no commands")?;
-        let confirmed = block.replace('\n', " <<<prod\n") + " <<<prod";
-        site.run(&format!("set -e; {export}; {confirmed}"))
-    }
+fn refuses(site: &Site, line: &str, cause: &str) -> Result<()> {
+    let said = site.fails(line)?;
+    tell("rescue", &said);
+    ensure!(said.contains(cause), "{line}:\n{said}");
+    Ok(())
+}
 
-    fn give_back(&self, site: &Site) -> Result<()> {
-        site.awaits(
-            r#"{.status.conditions[?(@.type=="Paused")].reason}"#,
-            "Moved",
+fn timed(site: &Site, line: &str) -> Result<()> {
+    let began = Instant::now();
+    tell(
+        "rescue",
+        &format!("{}\nafter {:.0?}", site.run(line)?, began.elapsed()),
+    );
+    Ok(())
+}
+
+/// Runs a command again and again, and has it end after one more step each time. `between` gets the name of that step.
+fn interrupted(site: &Site, line: &str, between: impl Fn(&str) -> Result<()>) -> Result<()> {
+    site.run("rm -f steps")?;
+    for run in 0..32 {
+        let (has_ended, said) = site.attempt(&format!("SEEDBED_TEST_STEPS=steps {line}"))?;
+        tell("rescue", &said);
+        if has_ended {
+            ensure!(run > 3, "it was interrupted only {run} times");
+            return Ok(());
+        }
+        between(
+            said.rsplit_once("stopped after the step: ")
+                .with_context(|| said.clone())?
+                .1,
         )?;
-        tell("rescue", &self.outside(site, &self.give_back)?);
-        let Self { server, erase, .. } = self;
-        tell(
-            "rescue",
-            &site.run(&format!("set -e; echo {server} | {erase}"))?,
-        );
-        // Without an image in the spec, agents follow the cluster's own operator again.
-        site.awaits("{.status.etcdMembers}{.spec.agent.image}", "3/3")?;
-        site.run("kubectl get configmap saved").map(drop)
     }
-}
-
-/// Turns backups on as `docs/backups.md` says, and takes one.
-fn back_up(site: &Site) -> Result<S3> {
-    let laptop = &site.servers.laptop;
-    let address = (laptop.address(), 9000).into();
-    let s3 = S3::start(site.state, Some(laptop.namespace()), address)?;
-    let recipient = site.run("age-keygen 2>/dev/null | tee identity.txt | age-keygen -y")?;
-    let backup = json!({"schedule": "0 0 29 2 *", "s3": s3.spec(), "recipients": [recipient]});
-    let manifest = laptop.file("/root/cluster.yaml");
-    let field = format!("\n  backup: {backup}\n  addons:");
-    let text = fs::read_to_string(&manifest)?.replace("\n  addons:", &field);
-    fs::write(manifest, text)?;
-    fs::write(laptop.file("/root/s3.json"), s3.secret().to_string())?;
-    site.run("kubectl -n clusters apply -f s3.json -f cluster.yaml && seedbed backup now prod -n clusters")?;
-    Ok(s3)
+    anyhow::bail!("{line} does not end")
 }
