@@ -91,7 +91,7 @@ fn up_says_why_it_waits() {
         says(&["pod kube-proxy-", "nf_conntrack"])?;
         block_until("the status to name kube-proxy", MACHINES_LIMIT, || {
             let (_, status) = site.attempt("seedbed status prod -n clusters")?;
-            ensure!(status.contains("kube-system logs kube-proxy-"), "{status}");
+            ensure!(status.contains("logs 'kube-proxy-"), "{status}");
             Ok(())
         })?;
         tell("servers", &site.run("kill $(cat pid); cat said")?);
