@@ -35,6 +35,9 @@ pub fn of(kind: &str) -> Vec<Value> {
                 json!({"spec": {"backup": other_backup(json!({"volume": {}}))}}),
             ),
             minimal::three_machines(json!({"spec": {"backup": other_backup(own_ca())}})),
+            minimal::three_machines(
+                json!({"spec": {"agent": agent(), "backup": other_backup(json!({"machines": {}}))}}),
+            ),
         ],
         "EtcdCluster" => {
             let machine = json!({
@@ -46,7 +49,9 @@ pub fn of(kind: &str) -> Vec<Value> {
             });
             let stores = [json!({"volume": {}}), own_ca()]
                 .map(|store| json!({"backup": other_backup(store)}));
-            let others = [spec]
+            let on_machines =
+                json!({"agent": agent(), "backup": other_backup(json!({"machines": {}}))});
+            let others = [spec, on_machines]
                 .into_iter()
                 .chain(stores)
                 .map(|spec| minimal::etcd_cluster(json!({"spec": spec})));
