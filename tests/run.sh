@@ -20,6 +20,7 @@ lint      lints
 search    membership_search
 oracles   oracles
 seed      seed      rest crd_admission::static_pods crd_admission::patched_objects
+seed      formats
 machines  machines  rest
 e2e       e2e       rest
 recovery  e2e       rescue temporary_seed restore moves membership reprovision

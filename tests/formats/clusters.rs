@@ -238,10 +238,32 @@ fn check_secrets(before: &[Value], now: &[Value]) -> Result<()> {
             }
         }
         kept.retain(|path| secret.pointer(path) != now.pointer(path));
+        kept.retain(|path| {
+            path != "/data/secrets.json"
+                || copied(secret).is_none()
+                || copied(secret) != copied(now)
+        });
         changed.extend(kept.iter().map(|path| format!("{}{path}", name(secret))));
     }
     ensure!(changed.is_empty(), "changed: {changed:#?}");
     Ok(())
+}
+
+/// The Secrets in a copy of the keys, without the annotation that a CA gains when its cluster is next backed up.
+fn copied(copy: &Value) -> Option<Vec<Value>> {
+    let text = STANDARD
+        .decode(copy["data"]["secrets.json"].as_str()?)
+        .ok()?;
+    let mut secrets: Vec<Value> = serde_json::from_slice(&text).ok()?;
+    for secret in &mut secrets {
+        let mut annotations = secret["metadata"]["annotations"]
+            .as_object()
+            .cloned()
+            .unwrap_or_default();
+        annotations.remove("seedbed.dev/identity");
+        secret["metadata"]["annotations"] = annotations.into();
+    }
+    Some(secrets)
 }
 
 /// The current tokens in a pool's record, which also has the requests that were granted a moment ago.
@@ -255,13 +277,17 @@ fn tokens(secret: &Value) -> Result<Vec<Token>> {
 
 /// Nodes and tokens may get more labels, and nothing else.
 fn check_workload(before: &[Value], now: &[Value]) -> Result<()> {
+    // A machine whose API server is of another release than its spec, as a ready-made one is, does not run its revision.
+    let runs_revision =
+        format!("v{}", testbed::Component::Kubernetes.version()?) == crate::minimal::VERSION;
     let stays = before.iter().filter(|object| name(object) != LEAVING);
     for object in stays {
         let now = find(now, object["kind"].as_str().unwrap(), name(object))?;
         let mut labels = object["metadata"]["labels"]
             .as_object()
             .into_iter()
-            .flatten();
+            .flatten()
+            .filter(|(key, _)| runs_revision || *key != "seedbed.dev/revision");
         let has_labels = labels.all(|(key, value)| now["metadata"]["labels"][key] == *value);
         let kept = ["/metadata/uid", "/spec", "/data/token-secret"];
         let is_same = kept
