@@ -18,7 +18,10 @@ const GOOD: &[u8] = b"GET /v1/report HTTP/1.1\r\n\r\n";
 fn agent() -> SocketAddr {
     static ADDRESS: OnceLock<SocketAddr> = OnceLock::new();
     *ADDRESS.get_or_init(|| {
-        let folder = std::env::temp_dir().join("seedbed-fuzz-agent");
+        // Another user may have run this before.
+        let own = std::fs::metadata("/proc/self").expect("a process");
+        let user = std::os::unix::fs::MetadataExt::uid(&own);
+        let folder = std::env::temp_dir().join(format!("seedbed-fuzz-agent-{user}"));
         std::fs::create_dir_all(&folder).expect("a folder");
         std::fs::write(folder.join("ca.key"), SECRET).expect("a file");
         let any = (Ipv4Addr::LOCALHOST, 0).into();
