@@ -8,7 +8,7 @@ use std::rc::Rc;
 use crate::domain::untrusted;
 
 /// Whoever runs a command.
-pub(crate) trait Reporter {
+pub trait Reporter {
     /// A line of progress about a machine or an object.
     fn say(&self, about: &str, text: &str);
 

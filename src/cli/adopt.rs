@@ -1,41 +1,17 @@
 //! `seedbed adopt`: takes over a cluster that kubeadm has made, while it runs.
-//!
-//! `survey` reads the machines into `found`, and `api` asks the cluster. The pure middle follows: `draft` writes a manifest, `review`
-//! renders a manifest with the cluster's `keys` and compares each file by the rules in `meaning`, and `obstacles` judges the rest.
-//! Only `take_over` and `undo` change anything, with the `.sh` files.
-
-mod api;
-mod draft;
-mod findings;
-#[doc(hidden)]
-pub mod found;
-mod keys;
-#[doc(hidden)]
-pub mod meaning;
-mod obstacles;
-mod review;
-mod survey;
-mod take_over;
-#[cfg(test)]
-mod tests;
-mod undo;
 
 use std::io::Write;
 use std::path::PathBuf;
 
 use clap::Args;
 
-use self::api::Workload;
-use self::draft::Draft;
-use self::findings::Findings;
-use self::review::Review;
-use self::survey::Survey;
 use super::args::SshConfig;
-use super::manifest::{self, Manifest};
-use crate::deliver::{Options, Ssh};
-use crate::ops::Result;
+use crate::deliver::Options;
+use crate::ops::adopt::{self, Look, Request};
+#[doc(hidden)]
+pub use crate::ops::adopt::{found, meaning};
 use crate::ops::identity::Recipient;
-use crate::runtime::clock::Clock;
+use crate::ops::{Result, manifest};
 
 /// Take over a running kubeadm cluster, without restarting anything.
 ///
@@ -49,7 +25,7 @@ pub(super) struct Adopt {
     #[arg(value_name = "HOST", conflicts_with = "files")]
     hosts: Vec<String>,
 
-    /// User for SSH on Nodes that are no HOST. Default: that of the first HOST.
+    /// User for SSH on Nodes not listed as HOST. Default: that of the first HOST.
     #[arg(long, value_name = "USER", conflicts_with = "files")]
     ssh_user: Option<String>,
 
@@ -99,68 +75,39 @@ pub(super) struct Adopt {
     options: Options,
 
     #[command(flatten)]
-    ssh: SshConfig,
+    pub ssh: SshConfig,
 }
 
 pub(super) async fn adopt(args: Adopt, out: &mut impl Write) -> Result<()> {
     let ssh = args.ssh.open()?;
     if args.files.is_empty() {
-        return Box::pin(look(&args, &ssh, out)).await;
+        let look = Look {
+            hosts: &args.hosts,
+            ssh_user: args.ssh_user.as_deref(),
+            without: &args.without,
+            name: &args.name,
+            namespace: &args.namespace,
+        };
+        return Box::pin(adopt::look(&look, &ssh, |text| {
+            out.write_all(text.as_bytes())
+        }))
+        .await;
     }
     let mut manifest = manifest::as_written(&args.files)?;
     manifest.set_namespace(&manifest.namespace().unwrap_or_else(|| "default".to_owned()));
-    obstacles::of_manifest(&manifest)?;
-    let said = match args.undo {
-        true => Box::pin(undo::undo(&args, &manifest, &ssh)).await?,
-        false => Box::pin(take_over::take_over(&args, manifest, &ssh)).await?,
+    let request = Request {
+        seed: args.seed.as_deref(),
+        state: args.state,
+        recipients: &args.recipients,
+        has_agreed: args.yes,
+        options: &args.options,
+    };
+    let said = if args.undo {
+        Box::pin(adopt::undo(&request, &manifest, &ssh)).await?
+    } else {
+        Box::pin(adopt::take_over(&request, manifest, &ssh)).await?
     };
     Ok(write!(out, "{}", super::printable(&said))?)
-}
-
-/// Prints the manifest even if something stands in the way, because the fix may be an edit of it.
-async fn look(args: &Adopt, ssh: &Ssh, out: &mut impl Write) -> Result<()> {
-    let (survey, workload) = Survey::discover(args, ssh).await?;
-    let stored = match &workload {
-        Some(workload) => workload.stored().await?,
-        None => api::Stored::default(),
-    };
-    let (machines, mut findings) = (&survey.machines, Findings::default());
-    let mut draft = Draft::new(&args.name, &args.namespace, machines, &stored)?;
-    let reviewed = async {
-        draft.fit(Clock::system().now())?;
-        for addon in api::ADDONS {
-            draft.spare(addon, workload.as_ref()).await?;
-        }
-        examine(&mut draft.manifest()?, &survey, workload.as_ref()).await
-    };
-    match reviewed.await {
-        Ok(review) => findings = review.findings,
-        Err(error) => findings.obstacle("the manifest", super::told(&*error)),
-    }
-    out.write_all(draft.text()?.as_bytes())?;
-    findings.notes.splice(..0, draft.notes);
-    findings.tell()?;
-    let next = "nothing was changed. Review the manifest, and then run: seedbed adopt -f FILE";
-    crate::reporter::say(&args.name, next);
-    Ok(())
-}
-
-/// Compares a manifest with the machines, and with what the cluster's API says.
-async fn examine(
-    manifest: &mut Manifest,
-    survey: &Survey,
-    workload: Option<&Workload>,
-) -> Result<Review> {
-    let mut review = Review::new(manifest, &survey.machines, Clock::system().now())?;
-    match workload {
-        Some(workload) => workload.check(&survey.machines, &mut review).await?,
-        None if review.has_expired() => {}
-        None => review.findings.obstacle(
-            "the API",
-            "no API server is ready, although no certificate has expired; see journalctl -u kubelet on a machine",
-        ),
-    }
-    Ok(review)
 }
 
 impl Adopt {

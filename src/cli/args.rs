@@ -2,11 +2,12 @@
 
 use std::io;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use clap::Args;
 
 use crate::backup::Store;
-use crate::deliver::Ssh;
+use crate::deliver::{OpenSsh, Ssh, Transport};
 use crate::ops::site::Site;
 use crate::ops::{Result, backups, manifest};
 
@@ -30,11 +31,18 @@ pub(super) struct SshConfig {
     /// Configuration file for ssh, in place of ~/.ssh/config.
     #[arg(long, value_name = "FILE")]
     ssh_config: Option<PathBuf>,
+
+    /// In place of OpenSSH.
+    #[arg(skip)]
+    pub transport: Option<Arc<dyn Transport>>,
 }
 
 impl SshConfig {
     pub(super) fn open(&self) -> io::Result<Ssh> {
-        Ssh::new(self.ssh_config.as_deref())
+        Ok(Ssh::new(match &self.transport {
+            Some(given) => Arc::clone(given),
+            None => Arc::new(OpenSsh::new(self.ssh_config.as_deref())?),
+        }))
     }
 }
 

@@ -60,7 +60,7 @@ pub(super) struct Init {
     recipients: Vec<Recipient>,
 
     #[command(flatten)]
-    ssh: SshConfig,
+    pub ssh: SshConfig,
 }
 
 pub(super) async fn init(args: Init, out: &mut impl Write) -> Result<(), Box<dyn Error>> {

@@ -8,12 +8,17 @@ use std::ffi::OsString;
 use std::io::{self, Write};
 use std::path::Path;
 use std::process::ExitCode;
+use std::rc::Rc;
+use std::sync::Arc;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
+use crate::deliver::Transport;
 #[doc(hidden)]
 pub use crate::ops::schema;
 use crate::ops::{input, inventory, machines, manifest, objects, printable, reason, told};
+#[doc(hidden)]
+pub use crate::reporter::Reporter;
 use crate::runtime::settings::Settings;
 
 #[doc(hidden)]
@@ -46,7 +51,6 @@ mod seed;
 pub mod status;
 mod terminal;
 mod up;
-mod warnings;
 
 /// Highly available Kubernetes control planes on your own machines.
 #[derive(Parser)]
@@ -110,7 +114,7 @@ impl Command {
 /// Parses the command line and runs the command.
 pub fn run() -> ExitCode {
     let Cli { command, seed } = parse(std::env::args_os().collect());
-    crate::reporter::install(std::rc::Rc::new(terminal::Terminal));
+    crate::reporter::install(Rc::new(terminal::Terminal));
     let failure = match command {
         // Their exit code 1 has another meaning.
         Command::Diff(_) | Command::Status(_) | Command::Explain(_) | Command::Plan(_) => {
@@ -136,6 +140,38 @@ pub fn run() -> ExitCode {
             failure
         }
     }
+}
+
+/// Runs a command that sets up machines over another `transport` than OpenSSH, for tests. Returns its standard output.
+#[doc(hidden)]
+pub async fn run_over(
+    transport: Arc<dyn Transport>,
+    reporter: Rc<dyn Reporter>,
+    words: &[&str],
+) -> Result<String, Box<dyn Error>> {
+    crate::reporter::install(reporter);
+    let transport = Some(transport);
+    let mut out = Vec::new();
+    match Cli::try_parse_from(words)?.command {
+        Command::Init(mut args) => {
+            args.ssh.transport = transport;
+            init::init(args, &mut out).await?;
+        }
+        Command::Up(mut args) => {
+            args.site.ssh.transport = transport;
+            up::up(args, &mut out).await?;
+        }
+        Command::Adopt(mut args) => {
+            args.ssh.transport = transport;
+            adopt::adopt(args, &mut out).await?;
+        }
+        Command::Restore(mut args) => {
+            args.site.ssh.transport = transport;
+            Box::pin(restore::restore(args, &mut out)).await?;
+        }
+        _ => return Err("this command needs a real seed".into()),
+    }
+    Ok(String::from_utf8(out)?)
 }
 
 fn parse(mut words: Vec<OsString>) -> Cli {

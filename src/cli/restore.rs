@@ -54,7 +54,7 @@ pub(super) struct Restore {
     yes: bool,
 
     #[command(flatten)]
-    site: SiteArgs,
+    pub site: SiteArgs,
 
     #[command(flatten)]
     options: Options,

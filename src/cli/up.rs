@@ -36,7 +36,7 @@ pub(super) struct Up {
     options: Options,
 
     #[command(flatten)]
-    site: SiteArgs,
+    pub site: SiteArgs,
 }
 
 pub(super) async fn up(args: Up, out: &mut impl Write) -> Result<()> {

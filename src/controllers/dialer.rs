@@ -77,7 +77,7 @@ impl dyn Dialer {
 }
 
 /// The real network.
-pub(super) struct Network;
+pub(crate) struct Network;
 
 impl Dialer for Network {
     fn connect<'a>(&'a self, at: &'a HostPort) -> BoxFuture<'a, io::Result<()>> {

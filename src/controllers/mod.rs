@@ -52,6 +52,7 @@ mod write_status;
 
 // For scenarios, and no part of the API.
 #[doc(hidden)]
+pub(crate) use self::dialer::Network;
 pub use dialer::{Dialer, Server};
 pub use run::run;
 #[doc(hidden)]

@@ -6,6 +6,7 @@
 
 mod checks;
 pub mod facts;
+mod openssh;
 mod program;
 mod run;
 mod ssh;
@@ -20,8 +21,10 @@ use zeroize::Zeroizing;
 pub(crate) use self::checks::Check;
 use self::checks::{Finding, Stage};
 use self::facts::Facts;
+pub(crate) use self::openssh::OpenSsh;
 pub(crate) use self::program::{Program, REPOSITORY};
-pub(crate) use self::ssh::{Session, Ssh, SshError};
+pub use self::ssh::{Script, SshError, Transport};
+pub(crate) use self::ssh::{Session, Ssh};
 use crate::domain::show;
 use crate::machine_config::script::{Needs, PROGRESS};
 use crate::reporter::say;

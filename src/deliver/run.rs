@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::{Program, Session, SshError, say};
+use super::{Program, Script, Session, SshError, say};
 use crate::domain::{sha256_hex, untrusted};
 
 /// Takes a folder and the SHA-256 of standard input, which becomes the name of the file once that is whole.
@@ -69,7 +69,14 @@ pub(super) async fn run(
                 last.drain(..last.len().saturating_sub(LAST_LINES));
             };
             session
-                .follow(include_str!("start.sh"), &arguments, &[], take)
+                .follow(
+                    Script {
+                        text: include_str!("start.sh"),
+                        arguments: &arguments,
+                        input: &[],
+                    },
+                    take,
+                )
                 .await
         };
         patiently(name, follow).await

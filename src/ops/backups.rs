@@ -22,7 +22,7 @@ use crate::capsule::Capsule;
 use crate::crd::{self, EtcdCluster};
 use crate::deliver::{Host, Session, Ssh};
 use crate::domain::HostPort;
-use crate::etcd::{EtcdApi, EtcdClients, EtcdCredentials, MemberEndpoint};
+use crate::etcd::{EtcdApi, EtcdCredentials, MemberEndpoint};
 use crate::machine::AGENT_STATE_FOLDER;
 use crate::machine::backups::{FOLDER, Listing};
 use crate::objects::etcd_cluster::owner;
@@ -147,14 +147,14 @@ impl Replica for OverSsh {
 }
 
 /// A client for the members of a cluster.
-pub(crate) fn etcd(access: Access) -> EtcdClients {
+pub(crate) fn etcd(ssh: &Ssh, access: Access) -> Arc<dyn EtcdApi> {
     let credentials = EtcdCredentials {
         ca_pem: access.ca_pem,
         certificate_pem: access.identity.certificate_pem,
         key_pem: access.identity.key_pem,
         namespace: String::new(),
     };
-    EtcdClients::new(credentials, Arc::new(|| true))
+    ssh.dialer().etcd(credentials, Arc::new(|| true))
 }
 
 /// The member on a machine, through SSH. Its certificate is valid for loopback, too.
@@ -165,7 +165,7 @@ pub(crate) async fn member(ssh: &Ssh, host: &Host) -> Result<MemberEndpoint> {
         host: address.unwrap_or_default(),
         port: 2379,
     };
-    let client_url = format!("https://{}", ssh.tunnel(&session, &at).await?);
+    let client_url = format!("https://{}", session.tunnel(&at).await?);
     Ok(MemberEndpoint { client_url })
 }
 
@@ -185,7 +185,7 @@ pub(crate) async fn take(
     let keys = Keys::of_capsule("the seed".to_owned(), &name, capsule);
     let identity =
         owner(cluster).map_or(OperatorIdentity::EtcdRoot, |_| OperatorIdentity::EtcdClient);
-    let (etcd, mut failures) = (etcd(keys.client(identity)?), Vec::new());
+    let (etcd, mut failures) = (etcd(ssh, keys.client(identity)?), Vec::new());
     let recipients = match &cluster.spec.backup {
         Some(spec) => spec.recipients.clone(),
         None => vec![identity::own()?.to_string()],

@@ -2,7 +2,6 @@
 //! it is reached through SSH.
 
 use std::error::Error;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt};
@@ -21,7 +20,7 @@ use crate::deliver::trouble::Cause;
 use crate::deliver::{Host, Ssh};
 use crate::domain::{ControlPlane, HostPort};
 use crate::kube_ext::call::{reason, send};
-use crate::workload::{AddonClient, Readiness, connect_to, readyz};
+use crate::workload::{AddonClient, Readiness, readyz};
 
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
@@ -55,17 +54,8 @@ impl<'a> Cluster<'a> {
         ssh: &'a Ssh,
         hosts: &'a [Host],
     ) -> Result<Self, Box<dyn Error>> {
-        let (ca, identity) = (&access.ca_pem, &access.identity);
-        let connect = |server: &HostPort| {
-            connect_to(
-                server,
-                Some("kubernetes"),
-                ca,
-                identity,
-                Arc::new(|| true),
-                "",
-            )
-        };
+        let connect =
+            |server: &HostPort| ssh.client(server, "kubernetes", &access.ca_pem, &access.identity);
         let machines = || control_plane.machines.iter().chain(&control_plane.spares);
         let host_of = |name: &str| hosts.iter().find(|host| host.name == name);
         let mut cluster = Self {
@@ -90,9 +80,9 @@ impl<'a> Cluster<'a> {
             if let Some(session) = host.and_then(|host| ssh.connected(&host.destination)) {
                 // sshd may forbid tunnels.
                 cluster.clients.push(connect(&machine.api_endpoint())?);
-                cluster.clients.push(connect(
-                    &ssh.tunnel(&session, &machine.api_endpoint()).await?,
-                )?);
+                cluster
+                    .clients
+                    .push(connect(&session.tunnel(&machine.api_endpoint()).await?)?);
             }
         }
         Ok(cluster)

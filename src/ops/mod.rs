@@ -1,11 +1,12 @@
 //! What commands do, without their flags or their output. They report through `reporter`, and reach machines through `deliver`.
 //!
-//! `up`, `transfer`, `restore` and `rescue` are lists of steps that can be repeated. They share the rest: `manifest`, `objects` and `machines`
+//! `up`, `adopt`, `transfer`, `restore` and `rescue` are lists of steps that can be repeated. They share the rest: `manifest`, `objects` and `machines`
 //! read, resolve and render files. `connect` and `seed` reach a seed, and `cluster` the one that a `site` describes. `state` and
 //! `stored` are what stays on this computer, `identity` opens that, and `keys` signs an `access` with it. `backups` finds and takes
 //! those, `operator` installs Seedbed, `completion` sets up the machines that it asks for, and `wait` waits.
 
 pub(crate) mod access;
+pub(crate) mod adopt;
 pub(crate) mod backups;
 mod causes;
 pub(crate) mod cluster;
@@ -13,6 +14,7 @@ mod completion;
 pub(crate) mod connect;
 pub(crate) mod files;
 pub(crate) mod identity;
+pub(crate) mod import;
 pub(crate) mod input;
 pub(crate) mod inventory;
 mod keys;
@@ -26,11 +28,13 @@ pub(crate) mod restore;
 pub mod schema;
 pub(crate) mod seed;
 pub(crate) mod site;
+mod source;
 pub(crate) mod state;
 pub(crate) mod stored;
 pub(crate) mod transfer;
 pub(crate) mod up;
 pub(crate) mod wait;
+pub(crate) mod warnings;
 
 use std::error::Error;
 

@@ -2,7 +2,7 @@
 //!
 //! The command gets one API server running, and the cluster's own operator does the rest. `survey` asks the machines, and
 //! `diagnosis` says what is wrong. `renew` replaces expired certificates. `etcd` founds etcd anew with the operator's planner and
-//! the `agents`, from a survivor or a backup in `source`, on a machine that `founder` may have to set up. `hand_over` then tells
+//! the `agents`, from a survivor or a backup, on a machine that `founder` may have to set up. `hand_over` then tells
 //! the operator, and `nodes` the rest of Kubernetes. The `journal` has what a person has agreed to.
 
 mod agents;
@@ -13,7 +13,6 @@ mod hand_over;
 mod journal;
 mod nodes;
 mod renew;
-mod source;
 mod survey;
 mod versions;
 
@@ -24,12 +23,12 @@ use self::agents::Tunnels;
 use self::diagnosis::{Diagnosis, Finding};
 use self::hand_over::HandOver;
 use self::journal::Journal;
-use self::source::Source;
 use self::survey::Survey;
 use super::Result;
 use super::cluster::Cluster;
 use super::keys::Keys;
 use super::site::Site;
+use super::source::Source;
 use super::state::KEYS;
 use super::wait::{Wait, Waiter};
 use crate::backup::LATEST;

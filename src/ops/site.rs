@@ -10,10 +10,10 @@ use super::cluster::Cluster;
 use super::inventory::Inventory;
 use super::keys::Keys;
 use super::manifest::Manifest;
+use super::source::Source;
 use super::state::{KEYS, KUBECONFIG, State};
 use super::{Result, backups, identity, objects, stored};
 use crate::backup::{Identities, LATEST, Store};
-use crate::capsule::Capsule;
 use crate::crd;
 use crate::deliver::{Host, Ssh};
 use crate::domain::ControlPlane;
@@ -122,10 +122,8 @@ impl Site {
                 kept.ledger,
             ));
         }
-        let of_backup = async {
-            let store = self.backups().await?;
-            self.keys_in(&store, &store.find(LATEST).await?).await
-        };
+        let of_backup =
+            async { Result::<_>::Ok(Source::open(self, None, None, LATEST).await?.keys(self)) };
         of_backup.await.map_err(|error| {
             let (path, kubeconfig) = (path.display(), self.state.file(KUBECONFIG));
             format!(
@@ -135,19 +133,6 @@ impl Site {
             )
             .into()
         })
-    }
-
-    pub(crate) async fn keys_in(
-        &self,
-        store: &Store,
-        backup: &crate::backup::Manifest,
-    ) -> Result<Keys> {
-        let capsule = Capsule::from_bytes(&store.capsule(backup, self.identities()?).await?)?;
-        Ok(Keys::of_capsule(
-            format!("backup {}", backup.name),
-            self.name(),
-            capsule,
-        ))
     }
 
     /// That of the kubeconfig. If that is lost or has expired, a new one from the keys.

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use super::survey::Survey;
 use crate::deliver::{Session, Ssh};
 use crate::domain::HostPort;
-use crate::etcd::{EtcdApi, EtcdClients, MemberEndpoint};
+use crate::etcd::{EtcdApi, MemberEndpoint};
 use crate::kube_ext::call::reason;
 use crate::machine::restore::ROUTE;
 use crate::ops::access::Access;
@@ -18,7 +18,6 @@ use crate::ops::keys::Keys;
 use crate::ops::site::Site;
 use crate::ops::{Result, backups};
 use crate::pki::inventory::OperatorIdentity;
-use crate::workload::connect_to;
 
 /// Deadline of a call, which may bring a megabyte over a slow line.
 const CALL: Duration = Duration::from_secs(30);
@@ -26,7 +25,7 @@ const CALL: Duration = Duration::from_secs(30);
 pub(super) const PROBE: Duration = Duration::from_secs(3);
 
 pub(super) struct Tunnels<'a> {
-    pub etcd: EtcdClients,
+    pub etcd: Arc<dyn EtcdApi>,
     ssh: &'a Ssh,
     access: Access,
     port: u16,
@@ -50,7 +49,7 @@ impl<'a> Tunnels<'a> {
             }
         }
         let mut tunnels = Self {
-            etcd: backups::etcd(keys.client(OperatorIdentity::EtcdClient)?),
+            etcd: backups::etcd(&site.ssh, keys.client(OperatorIdentity::EtcdClient)?),
             access: keys.client(OperatorIdentity::Agent)?,
             ssh: &site.ssh,
             port: survey.agent_port,
@@ -87,7 +86,7 @@ impl<'a> Tunnels<'a> {
             session.ok_or("no server answers over SSH")?,
             address.to_owned(),
         );
-        let local = self.ssh.tunnel(session, &HostPort { host, port }).await;
+        let local = session.tunnel(&HostPort { host, port }).await;
         local.map_err(|error| error.to_string())
     }
 
@@ -120,14 +119,7 @@ impl<'a> Tunnels<'a> {
                 ca_pem, identity, ..
             },
         ) = (self.local(address, self.port).await?, &self.access);
-        let client = connect_to(
-            &local,
-            Some(address),
-            ca_pem,
-            identity,
-            Arc::new(|| true),
-            "",
-        );
+        let client = self.ssh.client(&local, address, ca_pem, identity);
         let (client, request) = (
             client.map_err(|error| error.to_string())?,
             request.map_err(|error| error.to_string())?,

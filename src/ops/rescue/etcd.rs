@@ -9,7 +9,6 @@ use serde_json::json;
 
 use super::agents::{PROBE, Tunnels};
 use super::journal::{self, Approved};
-use super::source::Source;
 use super::{Rescue, diagnosis, founder};
 use crate::backup::Cause;
 use crate::controllers::etcd_cluster::plan::restored::SKIPPED_GENERATIONS;
@@ -21,11 +20,11 @@ use crate::crd::{
     RestoreRole, RestoreSource, RestoredBackup, RestoredCluster, RestoredKind, Survivors,
 };
 use crate::domain::{ClusterId, MemberId, peer_url};
-use crate::etcd::EtcdApi;
 use crate::machine::restore::{RestoreReport, RestoreTask, Staging};
 use crate::membership::{machine_and_generation, member_name};
 use crate::ops::cluster::TIMEOUT;
 use crate::ops::files::{private_folder, write_file};
+use crate::ops::source::Source;
 use crate::ops::wait::{Wait, Waiter};
 use crate::ops::{Result, argument, backups, told};
 use crate::reporter::{say, step};
@@ -440,7 +439,7 @@ async fn tidy(rescue: &Rescue<'_>, approved: &Approved, observed: &Observed<'_>)
         .backup()
         .map(|_| orders::prefixes(&stacked, Some(rescue.site.object())));
     Ok(orders::tidy(
-        &tunnels.etcd,
+        &*tunnels.etcd,
         &tunnels.member(&approved.founder()?.address).await?,
         prefixes,
     )

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::Rescue;
 use super::journal::Approved;
 use crate::crd::{EtcdCluster, RestoreRole};
-use crate::objects::names::ANNOTATION_BACKUP_REQUESTED;
+use crate::objects::names::{ANNOTATION_BACKUP_REQUESTED, ROLE_CONTROL_PLANE};
 use crate::ops::wait::{Wait, Waiter};
 use crate::ops::{Result, operator};
 use crate::reporter::say;
@@ -19,7 +19,6 @@ const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
 const REJOINING: &str = "seedbed.dev/rejoining";
 /// The value of these taints, which tells them from those that a person has set.
 const OURS: &str = "seedbed-restore";
-const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
 /// Kubernetes deletes the pods of such a Node within 20 s.
 const EVICTION: Duration = Duration::from_secs(60);
 
@@ -39,7 +38,7 @@ pub(super) async fn fence(rescue: &Rescue<'_>, approved: &Approved) -> Result<()
     let fence = async |client: Client| {
         let api = Api::<Node>::all(client.clone());
         let servers = api
-            .list_metadata(&ListParams::default().labels(CONTROL_PLANE))
+            .list_metadata(&ListParams::default().labels(ROLE_CONTROL_PLANE))
             .await?;
         let unlisted = servers
             .iter()

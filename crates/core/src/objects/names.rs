@@ -10,6 +10,9 @@ pub const LABEL_ETCD_CLUSTER: &str = "seedbed.dev/etcd-cluster";
 pub const LABEL_MACHINE: &str = "seedbed.dev/machine";
 /// Label with the NodePool's name on what belongs to it: Secrets in the seed, Nodes in the workload cluster.
 pub const LABEL_NODE_POOL: &str = "seedbed.dev/node-pool";
+/// kubeadm's label and taint of control-plane Nodes. No kubelet may set the label.
+#[doc(hidden)]
+pub const ROLE_CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
 /// Label of a Node with the pool that it belongs to. NodeRestriction keeps kubelets from setting labels with this prefix,
 /// so that no Node can choose its pool.
 pub const NODE_LABEL_POOL: &str = "node-restriction.kubernetes.io/seedbed-node-pool";

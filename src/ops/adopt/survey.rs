@@ -1,5 +1,9 @@
-//! Reads the machines of a cluster over SSH.
+//! Reads the machines of a cluster over SSH, and writes to them.
 
+use std::fmt::Write;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use futures::{StreamExt, TryStreamExt, stream};
 use k8s_openapi::api::core::v1::Node;
 use kube::ResourceExt;
@@ -7,14 +11,15 @@ use kube::ResourceExt;
 use super::api::{self, Workload};
 use super::found::Found;
 use super::meaning::PACKAGED_DROP_IN;
-use super::{Adopt, Result, obstacles};
+use super::{Look, Result, obstacles};
 use crate::bounds::Bound;
-use crate::cli::{seed, told};
 use crate::deliver::{Host, Session, Ssh};
-use crate::domain::show;
-use crate::machine::KUBELET_FILES;
+use crate::domain::{shell_word, show};
+use crate::machine::{KUBELET_FILES, NodeFile};
 use crate::ops::inventory::Inventory;
 use crate::ops::manifest::Manifest;
+use crate::ops::{connect, told};
+use crate::reporter::say;
 
 const READ: &str = include_str!("read.sh");
 const LOOK: &str = concat!(include_str!("look.sh"), include_str!("read.sh"));
@@ -48,14 +53,14 @@ pub(super) fn inventories(manifest: &Manifest) -> Vec<Inventory> {
 
 impl Survey {
     /// The given hosts, and the other Nodes of their cluster.
-    pub(super) async fn discover(args: &Adopt, ssh: &Ssh) -> Result<(Self, Option<Workload>)> {
+    pub(super) async fn discover(args: &Look<'_>, ssh: &Ssh) -> Result<(Self, Option<Workload>)> {
         let mut survey = Self::default();
         let hosts: Vec<_> = args.hosts.iter().map(|host| (None, host.clone())).collect();
         survey.read(ssh, &hosts, &[]).await?;
-        let nodes = match survey.workload().await? {
+        let nodes = match survey.workload(ssh).await? {
             Some(workload) => Some(api::nodes(&workload.client).await?),
             None if args.hosts.is_empty() => {
-                let listed = async { api::nodes(&seed::connect(None).await?.0).await };
+                let listed = async { api::nodes(&connect::connect(None).await?.0).await };
                 let or_else = |error: Box<dyn std::error::Error>| {
                     format!("{}; or give the machines as HOST", told(&*error))
                 };
@@ -71,7 +76,7 @@ impl Survey {
                 return Err(format!("--without: {name} is no Node; see kubectl get nodes").into());
             }
             let first = args.hosts.first().and_then(|host| host.rsplit_once('@'));
-            let user = args.ssh_user.as_deref().or(first.map(|(user, _)| user));
+            let user = args.ssh_user.or(first.map(|(user, _)| user));
             let user = user.map_or_else(String::new, |user| format!("{user}@"));
             let others = nodes.iter().filter(|node| {
                 let name = node.name_any();
@@ -89,7 +94,7 @@ impl Survey {
             survey.read(ssh, &others, &[]).await.map_err(hint)?;
         }
         obstacles::of_machines(&survey.machines)?;
-        let workload = survey.workload().await?;
+        let workload = survey.workload(ssh).await?;
         Ok((survey, workload))
     }
 
@@ -156,8 +161,36 @@ impl Survey {
     }
 
     /// `None`: no API server is ready.
-    pub(super) async fn workload(&self) -> Result<Option<Workload>> {
-        Workload::open(&self.machines, &self.sessions).await
+    pub(super) async fn workload(&self, ssh: &Ssh) -> Result<Option<Workload>> {
+        Workload::open(&self.machines, &self.sessions, ssh).await
+    }
+
+    /// Runs the calls for each machine that has some. A truncated script runs nothing, because its last line makes them.
+    pub(super) async fn write(&self, scripts: Vec<Option<String>>, what: &str) -> Result<()> {
+        let all = self
+            .each()
+            .zip(scripts)
+            .filter_map(|((found, session), calls)| {
+                let script = format!(
+                    "{}\nmain() {{\n:\n{}}}\nmain </dev/null\n",
+                    include_str!("write.sh"),
+                    calls?
+                );
+                Some(async move {
+                    say(&found.name, what);
+                    let done = session.run("exec sh", &[], script.as_bytes()).await;
+                    done.map(drop).map_err(|error| {
+                        format!(
+                            "{}: {error}\nRun the same command again once that is solved.",
+                            found.name
+                        )
+                    })
+                })
+            });
+        Ok(stream::iter(all)
+            .buffer_unordered(AT_ONCE)
+            .try_collect()
+            .await?)
     }
 
     pub(super) fn each(&self) -> impl Iterator<Item = (&Found, &Session)> {
@@ -201,4 +234,13 @@ fn address(node: &Node) -> String {
         .flat_map(|it| it.addresses.iter().flatten());
     let own = addresses.find(|it| it.type_ == "InternalIP");
     own.map_or_else(|| node.name_any(), |it| it.address.clone())
+}
+
+/// A call of this function of `write.sh` for each file.
+pub(super) fn calls(function: &str, files: &[NodeFile]) -> String {
+    files.iter().fold(String::new(), |mut text, file| {
+        let (path, content) = (shell_word(&file.path), STANDARD.encode(&*file.content));
+        let _ = writeln!(text, "{function} {:o} {path} '{content}'", file.mode);
+        text
+    })
 }

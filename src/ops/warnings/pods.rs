@@ -17,7 +17,7 @@ const COMPONENTS: [(&str, u64); 4] = [
 ];
 
 /// The warnings about the components on one machine.
-pub(super) fn warnings(machine: &MachineSpec) -> Vec<String> {
+pub(crate) fn warnings(machine: &MachineSpec) -> Vec<String> {
     let mut found = Vec::new();
     for (name, port) in COMPONENTS {
         let pod = manifest(machine, name).unwrap_or_default();

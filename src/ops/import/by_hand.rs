@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::documents::{Document, all};
-use crate::cli::warnings::{KUBE_PROXY, KUBELET, unknown_settings};
 use crate::crd::ControlPlaneSpec;
 use crate::domain::{Problem, ProblemReason, show};
+use crate::ops::warnings::{KUBE_PROXY, KUBELET, unknown_settings};
 
 /// Notes the fields that the kubelet and kube-proxy do not know.
 pub(super) fn note_settings(spec: &ControlPlaneSpec, notes: &mut Vec<String>) {

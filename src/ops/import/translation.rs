@@ -18,7 +18,6 @@ use super::kubeadm::{
 use super::name::{explain_missing_name, object_name};
 use super::{by_hand, cluster_api, equivalents, host_files, repeated};
 use crate::bounds::Bound;
-use crate::cli::warnings::{NO_ENDPOINT, is_template, templates};
 use crate::crd::{
     Certificates, ControlPlane, ControlPlaneSpec, CoreDns, Endpoint, EtcdSource, ExternalEtcd,
     FeatureGate, FreeForm, KeyAlgorithm, KubeProxy, Machine, Network, NodeKubelet,
@@ -26,6 +25,7 @@ use crate::crd::{
 use crate::domain::Problem;
 use crate::ops::input;
 use crate::ops::objects::against_schema;
+use crate::ops::warnings::{NO_ENDPOINT, is_template, templates};
 use crate::resolve::control_plane::{Inputs, resolve};
 
 /// kubeadm's default for `bindPort`.

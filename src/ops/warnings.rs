@@ -14,19 +14,19 @@ use crate::machine::MachineSpec;
 use crate::manifests::read_by;
 use crate::versions::{newer_patch_note, unlisted_fields};
 
-pub(super) use templates::{is_template, templates};
+pub(crate) use templates::{is_template, templates};
 
 /// The path of the kubelet's settings in a spec, and the kind of its configuration file.
-pub(super) const KUBELET: (&str, &str) = ("spec.kubelet.config", "KubeletConfiguration");
+pub(crate) const KUBELET: (&str, &str) = ("spec.kubelet.config", "KubeletConfiguration");
 /// The same for kube-proxy.
-pub(super) const KUBE_PROXY: (&str, &str) = ("spec.kubeProxy.config", "KubeProxyConfiguration");
+pub(crate) const KUBE_PROXY: (&str, &str) = ("spec.kubeProxy.config", "KubeProxyConfiguration");
 
 /// For a ControlPlane without an endpoint.
-pub(super) const NO_ENDPOINT: &str = "spec.endpoint: is not set and cannot be added later, so this control plane can never \
+pub(crate) const NO_ENDPOINT: &str = "spec.endpoint: is not set and cannot be added later, so this control plane can never \
                                       have a second machine; to keep that open, give a DNS name or virtual IP";
 
 /// The warnings about a control plane with these rendered machines.
-pub(super) fn warnings(control_plane: &ControlPlane, machines: &[&MachineSpec]) -> Vec<String> {
+pub(crate) fn warnings(control_plane: &ControlPlane, machines: &[&MachineSpec]) -> Vec<String> {
     let mut found = Vec::new();
     if control_plane.endpoint.is_none() {
         found.push(NO_ENDPOINT.to_owned());
@@ -90,7 +90,7 @@ pub(super) fn warnings(control_plane: &ControlPlane, machines: &[&MachineSpec]) 
 }
 
 /// The warnings about settings of all kubelets that belong to each machine. `sockets` has the container runtime's of each.
-pub(super) fn of_each_machine(kubelet: &Kubelet, sockets: Vec<&str>) -> Vec<String> {
+pub(crate) fn of_each_machine(kubelet: &Kubelet, sockets: Vec<&str>) -> Vec<String> {
     let text = |field: &str| {
         kubelet
             .config
@@ -124,7 +124,7 @@ pub(super) fn of_each_machine(kubelet: &Kubelet, sockets: Vec<&str>) -> Vec<Stri
 }
 
 /// The warnings about fields that a component ignores, unless they are of a later release.
-pub(super) fn unknown_settings(
+pub(crate) fn unknown_settings(
     (path, kind): (&str, &str),
     config: &BTreeMap<String, Value>,
 ) -> Vec<String> {

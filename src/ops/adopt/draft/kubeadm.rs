@@ -2,13 +2,13 @@
 
 use serde_json::{Value, json};
 
-use crate::cli::adopt::api::Stored;
-use crate::cli::adopt::found::{CA_FOLDERS, Found};
-use crate::cli::adopt::keys::server;
-use crate::cli::adopt::meaning::{IMPLIED_FLAGS, document, value_of};
 use crate::crd::Arg;
 use crate::domain::elements;
 use crate::machine::MachinePod;
+use crate::ops::adopt::api::Stored;
+use crate::ops::adopt::found::{CA_FOLDERS, Found};
+use crate::ops::adopt::keys::server;
+use crate::ops::adopt::meaning::{IMPLIED_FLAGS, document, value_of};
 use crate::resolve::fields::CRI_SOCKET;
 
 const API_VERSION: &str = "kubeadm.k8s.io/v1beta4";

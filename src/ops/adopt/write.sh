@@ -1,4 +1,4 @@
-# What `seedbed adopt` does on a machine. take_over.rs appends the calls, and sends all of it as standard input, because it has keys.
+# What `seedbed adopt` does on a machine. survey.rs appends the calls, and sends all of it as standard input, because it has keys.
 # shellcheck shell=sh
 set -eu
 own=/var/lib/seedbed

@@ -15,7 +15,7 @@ const OF_CLOUD_INIT: [&str; 6] = [
 ];
 
 /// Whether a setting has `{{ name }}` or `$NAME`. `$(NAME)` is for the kubelet to expand.
-pub(in crate::cli) fn is_template(text: &str) -> bool {
+pub(crate) fn is_template(text: &str) -> bool {
     let mut variables = text.split('$').skip(1);
     text.contains("{{")
         || variables
@@ -23,7 +23,7 @@ pub(in crate::cli) fn is_template(text: &str) -> bool {
 }
 
 /// One problem for each field of a spec with a template. None shows the value, which may be a file with keys.
-pub(in crate::cli) fn templates(spec: &impl serde::Serialize) -> Vec<Problem> {
+pub(crate) fn templates(spec: &impl serde::Serialize) -> Vec<Problem> {
     let mut found = Vec::new();
     visit(
         "spec",

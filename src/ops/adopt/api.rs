@@ -1,6 +1,5 @@
 //! Reads the API of the cluster that is adopted, with a certificate that the CA on its machines signs for an hour.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine;
@@ -12,30 +11,29 @@ use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
-use tokio_util::task::AbortOnDropHandle;
 
 use super::found::Found;
 use super::meaning::document;
 use super::review::Review;
 use super::{Result, obstacles};
 use crate::crd::{KeyAlgorithm, all_crds};
-use crate::deliver::Session;
+use crate::deliver::{Session, Ssh};
 use crate::domain::HostPort;
 use crate::kube_ext::call::{reason, within};
 use crate::kube_ext::guarded::OBJECTS_PER_PAGE;
 use crate::kube_ext::read::{get_opt, list};
 use crate::machine::MachinePod;
+use crate::objects::names::ROLE_CONTROL_PLANE;
 use crate::pki::KeyPair;
 use crate::pki::inventory::{OperatorIdentity, operator_client};
 use crate::pki::issue::issue_leaf;
 use crate::runtime::clock::Clock;
 use crate::workload::client::CALL_DEADLINE;
-use crate::workload::{Desired, connect_to, node_marks, readyz, would_write};
+use crate::workload::{Desired, node_marks, readyz, would_write};
 
 const VALIDITY: Duration = Duration::from_secs(3600);
 /// The most that Kubernetes supports.
 const MOST_NODES: usize = 5000;
-pub(super) const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
 
 /// kube-proxy or CoreDNS.
 #[derive(Clone, Copy)]
@@ -81,12 +79,15 @@ pub(super) struct Workload {
     pub identity: KeyPair,
     /// Machines whose API server is not ready, or serves under another CA.
     silent: Vec<String>,
-    _tunnel: Option<AbortOnDropHandle<()>>,
 }
 
 impl Workload {
     /// `None`: no API server of these machines is ready.
-    pub(super) async fn open(machines: &[Found], sessions: &[Session]) -> Result<Option<Self>> {
+    pub(super) async fn open(
+        machines: &[Found],
+        sessions: &[Session],
+        ssh: &Ssh,
+    ) -> Result<Option<Self>> {
         let serving = || {
             machines
                 .iter()
@@ -107,41 +108,28 @@ impl Workload {
         let identity = issue_leaf(&spec, &ca, KeyAlgorithm::EcdsaP256, VALIDITY, now)
             .map_err(|error| format!("{}: ca.crt and ca.key cannot sign: {error}", first.name))?;
         let ready = async |server: &HostPort| {
-            let client = connect_to(
-                server,
-                Some("kubernetes"),
-                &ca.certificate_pem,
-                &identity,
-                Arc::new(|| true),
-                "",
-            )
-            .ok()?;
+            let client = ssh
+                .client(server, "kubernetes", &ca.certificate_pem, &identity)
+                .ok()?;
             readyz(&client).await.is_ready().then_some(client)
         };
         let reach = async |(found, session): (&Found, &Session)| {
             if let Some(client) = ready(&found.api_server()).await {
-                return Some((client, None));
+                return Some(client);
             }
-            let (local, tunnel) = session.tunnel(&found.api_server()).await.ok()?;
-            let (host, port) = (local.ip().to_string(), local.port());
-            Some((ready(&HostPort { host, port }).await?, Some(tunnel)))
+            ready(&session.tunnel(&found.api_server()).await.ok()?).await
         };
         let reached = join_all(serving().map(|machine| reach(machine))).await;
         let silent = serving()
             .zip(&reached)
             .filter(|(_, reached)| reached.is_none());
         let silent = silent.map(|((found, _), _)| found.name.clone()).collect();
-        Ok(reached
-            .into_iter()
-            .flatten()
-            .next()
-            .map(|(client, _tunnel)| Self {
-                client,
-                ca_pem: ca.certificate_pem.clone(),
-                identity: identity.clone(),
-                silent,
-                _tunnel,
-            }))
+        Ok(reached.into_iter().flatten().next().map(|client| Self {
+            client,
+            ca_pem: ca.certificate_pem.clone(),
+            identity: identity.clone(),
+            silent,
+        }))
     }
 
     pub(super) fn is_whole(&self) -> bool {
@@ -177,7 +165,7 @@ impl Workload {
                 .spec
                 .iter()
                 .flat_map(|spec| spec.taints.iter().flatten());
-            !taints.any(|taint| taint.key == CONTROL_PLANE && taint.effect == "NoSchedule")
+            !taints.any(|taint| taint.key == ROLE_CONTROL_PLANE && taint.effect == "NoSchedule")
         };
         let nodes = nodes(&self.client).await?.into_iter().filter(is_untainted);
         Ok(Stored {

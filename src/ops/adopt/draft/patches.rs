@@ -2,9 +2,9 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::cli::adopt::meaning::{self, Pod, merge_key, values};
 use crate::domain::elements;
 use crate::machine::MachinePod;
+use crate::ops::adopt::meaning::{self, Pod, merge_key, values};
 use crate::yaml::to_yaml;
 
 /// Entries of `patches` for a static pod. They never name the component's image, which would stay through upgrades.

@@ -1,4 +1,4 @@
-//! The backup that a rescue goes back to.
+//! The backup that a rescue goes back to, or that lost keys are taken from.
 
 use std::path::{Path, PathBuf};
 
@@ -10,7 +10,7 @@ use crate::ops::Result;
 use crate::ops::keys::Keys;
 use crate::ops::site::Site;
 
-pub(super) struct Source {
+pub(crate) struct Source {
     pub store: Store,
     pub manifest: backup::Manifest,
     pub capsule: Capsule,
@@ -21,7 +21,7 @@ pub(super) struct Source {
 impl Source {
     /// `wanted` is the name of a backup, its folder, or a directory whose newest one counts. It has to be of the cluster that has
     /// these `keys`.
-    pub(super) async fn find(site: &Site, keys: Option<&Keys>, wanted: &str) -> Result<Self> {
+    pub(crate) async fn find(site: &Site, keys: Option<&Keys>, wanted: &str) -> Result<Self> {
         let path = std::path::absolute(wanted)?;
         let (directory, name) = match path.parent().zip(path.file_name()) {
             Some((parent, name)) if path.join(File::Manifest.name()).exists() => {
@@ -33,7 +33,7 @@ impl Source {
         Self::open(site, keys, directory, &name).await
     }
 
-    pub(super) async fn open(
+    pub(crate) async fn open(
         site: &Site,
         keys: Option<&Keys>,
         directory: Option<&Path>,
@@ -76,7 +76,7 @@ impl Source {
         Err(failure.into())
     }
 
-    pub(super) fn keys(&self, site: &Site) -> Keys {
+    pub(crate) fn keys(&self, site: &Site) -> Keys {
         Keys::of_capsule(
             format!("backup {}", self.manifest.name),
             site.name(),

@@ -10,11 +10,10 @@ use kube::api::{
 };
 use kube::{Api, Client, ResourceExt};
 use serde_json::{Map, Value, json};
-use tokio::time::sleep;
 
 use super::api::{Workload, nodes};
 use super::survey::{AT_ONCE, Survey, inventories};
-use super::{Adopt, Result, obstacles};
+use super::{Request, Result, obstacles};
 use crate::conditions::Reason;
 use crate::crd::{ControlPlane, EtcdCluster, NodePool, all_crds};
 use crate::deliver::Ssh;
@@ -24,17 +23,18 @@ use crate::ops::manifest::Manifest;
 use crate::ops::operator::{self, NAMESPACE, RELEASE};
 use crate::ops::seed::{Run, Seed};
 use crate::ops::transfer::check::is_at_rest;
+use crate::ops::wait::{Wait, Waiter};
 use crate::pki::Ca;
 use crate::pki::secret_names;
 use crate::reporter::say;
 use crate::workload::node_pool_objects;
 
 const GIVEN_BACK: (&str, &str) = (ANNOTATION_MOVED_TO, "kubeadm, by seedbed adopt --undo");
-/// How often, a quarter of a second apart, a deleted object may still be there.
-const TRIES: u32 = 480;
+const DELETION: Duration = Duration::from_secs(120);
 
 /// Returns what to tell the user.
-pub(super) async fn undo(args: &Adopt, manifest: &Manifest, ssh: &Ssh) -> Result<String> {
+pub(crate) async fn undo(args: &Request<'_>, manifest: &Manifest, ssh: &Ssh) -> Result<String> {
+    obstacles::of_manifest(manifest)?;
     let (name, namespace) = (
         manifest.control_planes[0].name_any(),
         manifest.namespace().unwrap_or_default(),
@@ -42,9 +42,9 @@ pub(super) async fn undo(args: &Adopt, manifest: &Manifest, ssh: &Ssh) -> Result
     let survey = Survey::of(manifest, ssh).await?;
     // Among these are keys that kubeadm would lack, and an upgrade that is half done.
     obstacles::of_machines(&survey.machines)?;
-    let workload = survey.workload().await?;
+    let workload = survey.workload(ssh).await?;
     let workload = workload.ok_or("no API server is ready; repair the cluster first")?;
-    let seed = match &args.seed {
+    let seed = match args.seed {
         Some(path) => Seed::of(path, "--seed", &namespace)?,
         None => Seed::over(workload.client.clone(), &namespace),
     };
@@ -60,7 +60,7 @@ pub(super) async fn undo(args: &Adopt, manifest: &Manifest, ssh: &Ssh) -> Result
     let count = survey.machines.len();
     crate::reporter::confirm(
         &format!("Remove Seedbed from {count} machines, and {name} with its keys from {seed}?"),
-        args.yes,
+        args.has_agreed,
     )?;
 
     if let Some((_, pools)) = &objects {
@@ -285,13 +285,15 @@ async fn delete(client: &Client, object: &Value) -> Result<()> {
         params = DeleteParams::foreground();
     }
     unless_missing(api.delete(name, &params).await)?;
-    for _ in 0..TRIES {
-        if unless_missing(api.get_metadata(name).await)?.is_none() {
-            return Ok(());
-        }
-        sleep(Duration::from_millis(250)).await;
-    }
-    Err(format!("{kind} {name} is deleted, but still there; see its finalizers, and run the same command again").into())
+    let is_gone = async || match api.get_metadata_opt(name).await? {
+        Some(_) => Err(Wait::For("its deletion".to_owned())),
+        None => Ok(()),
+    };
+    let hint = "See its finalizers, and run the same command again.";
+    Ok(Waiter::new(&format!("{kind} {name}"), DELETION)
+        .hint(hint)
+        .until(is_gone)
+        .await?)
 }
 
 fn unless_missing<T>(answer: kube::Result<T>) -> Result<Option<T>> {

@@ -1,0 +1,297 @@
+//! Runs scripts as root with the system's `ssh`, so that the user's keys, jump hosts and known hosts apply as they are.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io;
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::sync::{Mutex, PoisonError};
+
+use async_trait::async_trait;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt, TryStreamExt};
+use tempfile::TempDir;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::process::{Child, Command};
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::ssh::{LONGEST, Script, SshError, Transport};
+use crate::controllers::{Dialer, Network};
+use crate::domain::{HostPort, sha256_hex, shell_word, show, untrusted};
+
+/// The only command line that a login shell gets to see. It is the same in every shell, and its argument is base64.
+const AS_ROOT: &str = "sh -c 's=$(echo \"$1\" | base64 -d); [ \"$(id -u)\" = 0 ] && exec sh -c \"$s\"; \
+                       sudo -n true 2>/dev/null || exit 77; exec sudo -n sh -c \"$s\"' sh";
+const NO_ROOT: i32 = 77;
+/// The exit code of `ssh` itself.
+const BROKEN: i32 = 255;
+
+/// One connection for all commands, and none of the user's settings for interactive sessions. None relaxes a check.
+const SETTINGS: [&str; 7] = [
+    "ControlMaster=auto",
+    "ControlPersist=600",
+    "ConnectTimeout=30",
+    "ServerAliveInterval=5",
+    "ServerAliveCountMax=6",
+    "RemoteCommand=none",
+    "ClearAllForwardings=yes",
+];
+
+/// Connections that are opened at the same time. By default, sshd on a jump host drops logins beyond ten.
+const AT_ONCE: usize = 8;
+
+/// Most bytes that a script may print, and most of one line and of its errors.
+const OUTPUT_BYTES: u64 = 64 << 20;
+const LINE_BYTES: u64 = 4096;
+/// How much of a file is in memory at a time.
+const PIECE_BYTES: u64 = 256 << 10;
+
+/// Its connections end with it.
+pub(crate) struct OpenSsh {
+    config: Option<PathBuf>,
+    sockets: TempDir,
+    logins: Semaphore,
+    connected: Mutex<BTreeSet<String>>,
+    /// By destination and target.
+    tunnels: tokio::sync::Mutex<BTreeMap<(String, String), Tunnel>>,
+}
+
+/// The local end, and the task that serves it.
+type Tunnel = (HostPort, AbortOnDropHandle<()>);
+
+/// What `ssh` needs to use the connection to one machine.
+struct Link {
+    config: Option<PathBuf>,
+    socket: PathBuf,
+    destination: String,
+}
+
+impl OpenSsh {
+    /// `config` replaces the user's configuration file.
+    pub(crate) fn new(config: Option<&Path>) -> io::Result<Self> {
+        Ok(Self {
+            config: config.map(Path::to_owned),
+            // The path of a socket has to be short.
+            sockets: TempDir::with_prefix_in("seedbed-", "/tmp")?,
+            logins: Semaphore::new(AT_ONCE),
+            connected: Mutex::default(),
+            tunnels: tokio::sync::Mutex::default(),
+        })
+    }
+
+    fn link(&self, destination: &str) -> Link {
+        Link {
+            config: self.config.clone(),
+            socket: self.sockets.path().join(&sha256_hex(destination)[..16]),
+            destination: destination.to_owned(),
+        }
+    }
+}
+
+#[async_trait]
+impl Transport for OpenSsh {
+    async fn connect(&self, destination: &str, may_prompt: bool) -> Result<(), SshError> {
+        let may_be = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.:/@".contains(&byte);
+        if destination.is_empty()
+            || destination.starts_with('-')
+            || !destination.bytes().all(may_be)
+        {
+            return Err(SshError::Destination(show(destination)));
+        }
+        let _turn = self.logins.acquire().await;
+        self.link(destination).log_in(may_prompt).await?;
+        let mut connected = self
+            .connected
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        connected.insert(destination.to_owned());
+        Ok(())
+    }
+
+    async fn run(
+        &self,
+        destination: &str,
+        script: Script<'_>,
+        take: &mut (dyn FnMut(String) + Send),
+    ) -> Result<(), SshError> {
+        let mut child = self.link(destination).start(script)?;
+        let pipes = (child.stdin.take(), child.stdout.take(), child.stderr.take());
+        let (Some(mut stdin), Some(stdout), Some(mut stderr)) = pipes else {
+            return Err(io::Error::other("ssh has no pipes").into());
+        };
+        // A script that ends early says why.
+        let writing = async move { drop(stdin.write_all(script.input).await) };
+        let reading = async {
+            let (mut stdout, mut line) = (BufReader::new(stdout.take(OUTPUT_BYTES)), Vec::new());
+            while let Ok(1..) = (&mut stdout)
+                .take(LINE_BYTES)
+                .read_until(b'\n', &mut line)
+                .await
+            {
+                take(String::from_utf8_lossy(line.trim_ascii_end()).into_owned());
+                line.clear();
+            }
+        };
+        let mut said = Vec::new();
+        let hearing = async {
+            let _ = (&mut stderr).take(LINE_BYTES).read_to_end(&mut said).await;
+            let _ = tokio::io::copy(&mut stderr, &mut tokio::io::sink()).await;
+        };
+        let all = async { tokio::join!(writing, reading, hearing, child.wait()).3 };
+        let status = timeout(LONGEST, all).await.map_err(|_| SshError::Slow)??;
+        let said = untrusted(&String::from_utf8_lossy(said.trim_ascii()), 1024);
+        match status.code() {
+            Some(0) => Ok(()),
+            Some(NO_ROOT) => Err(SshError::NoRoot),
+            Some(BROKEN) | None => Err(SshError::Lost(said)),
+            Some(_) => Err(SshError::Failed(said)),
+        }
+    }
+
+    fn read(&self, destination: &str, path: &str) -> BoxStream<'static, io::Result<Bytes>> {
+        let next = async |mut child: Child| {
+            let mut piece = Vec::new();
+            if let Some(stdout) = &mut child.stdout {
+                stdout.take(PIECE_BYTES).read_to_end(&mut piece).await?;
+            }
+            Ok((!piece.is_empty()).then(|| (piece.into(), child)))
+        };
+        let script = Script {
+            text: r#"cat -- "$1""#,
+            arguments: &[path],
+            input: &[],
+        };
+        let started = stream::iter([self.link(destination).start(script)]);
+        started
+            .map_ok(move |child| stream::try_unfold(child, next))
+            .try_flatten()
+            .boxed()
+    }
+
+    async fn tunnel(&self, destination: &str, to: &HostPort) -> io::Result<HostPort> {
+        let key = (destination.to_owned(), to.to_string());
+        let mut tunnels = self.tunnels.lock().await;
+        if let Some((local, _)) = tunnels.get(&key) {
+            return Ok(local.clone());
+        }
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+        let local = HostPort {
+            host: Ipv4Addr::LOCALHOST.to_string(),
+            port: listener.local_addr()?.port(),
+        };
+        let link = self.link(destination);
+        let to = to.to_string();
+        let accepting = tokio::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                tokio::spawn(forward(
+                    stream,
+                    link.command(&["-o", "BatchMode=yes", "-W", &to]),
+                ));
+            }
+        });
+        tunnels.insert(key, (local.clone(), AbortOnDropHandle::new(accepting)));
+        Ok(local)
+    }
+
+    fn dialer(&self) -> &dyn Dialer {
+        &Network
+    }
+}
+
+impl Drop for OpenSsh {
+    fn drop(&mut self) {
+        let connected = self
+            .connected
+            .get_mut()
+            .unwrap_or_else(PoisonError::into_inner);
+        for destination in std::mem::take(connected) {
+            // One that does not hear this ends by itself.
+            let _ = self
+                .link(&destination)
+                .command(&["-O", "exit"])
+                .as_std_mut()
+                .output();
+        }
+    }
+}
+
+impl Link {
+    fn command(&self, options: &[&str]) -> Command {
+        let mut ssh = Command::new("ssh");
+        if let Some(config) = &self.config {
+            ssh.arg("-F").arg(config);
+        }
+        // Of two values for one setting, the first counts.
+        ssh.args(options);
+        ssh.args(SETTINGS.iter().flat_map(|setting| ["-o", setting]));
+        ssh.args(["-a", "-x", "-T", "-S"]).arg(&self.socket);
+        ssh.args(["--", &self.destination]);
+        ssh
+    }
+
+    async fn log_in(&self, may_prompt: bool) -> Result<(), SshError> {
+        let failed = |why| SshError::Connect(self.destination.clone(), why);
+        let quiet = ["-o", "BatchMode=yes", "-o", "ConnectTimeout=10"];
+        let mut ssh = self.command(if may_prompt { &[] } else { &quiet });
+        ssh.arg("true").stdin(Stdio::null()).stdout(Stdio::null());
+        // Not a pipe: the process that keeps the connection would hold that open.
+        let log = self.socket.with_extension("log");
+        if !may_prompt {
+            ssh.stderr(File::create(&log)?);
+        }
+        if ssh.status().await?.success() {
+            return Ok(());
+        } else if may_prompt {
+            return Err(failed("see ssh's error above".to_owned()));
+        }
+        let said = String::from_utf8_lossy(&fs::read(log)?).into_owned();
+        if said.contains("Permission denied") || said.contains("Host key verification failed") {
+            return Err(SshError::Prompt);
+        }
+        Err(failed(untrusted(
+            said.lines().next().unwrap_or_default(),
+            200,
+        )))
+    }
+
+    /// Starts a script as root, with pipes.
+    fn start(&self, script: Script<'_>) -> io::Result<Child> {
+        let words: Vec<String> = script
+            .arguments
+            .iter()
+            .map(|word| shell_word(word))
+            .collect();
+        let text = format!(
+            "export LC_ALL=C PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin\nset -- {}\n{}",
+            words.join(" "),
+            script.text
+        );
+        let mut ssh = self.command(&["-o", "BatchMode=yes"]);
+        ssh.arg(format!("{AS_ROOT} {}", STANDARD.encode(text)));
+        ssh.stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped());
+        ssh.kill_on_drop(true).spawn()
+    }
+}
+
+/// Copies between a connection and `ssh -W`, until either ends.
+async fn forward(mut stream: TcpStream, mut ssh: Command) -> Option<u64> {
+    ssh.stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null());
+    let mut child = ssh.kill_on_drop(true).spawn().ok()?;
+    let (mut from, mut to) = child.stdout.take().zip(child.stdin.take())?;
+    let (mut reader, mut writer) = stream.split();
+    tokio::select! {
+        copied = tokio::io::copy(&mut reader, &mut to) => copied.ok(),
+        copied = tokio::io::copy(&mut from, &mut writer) => copied.ok(),
+    }
+}
