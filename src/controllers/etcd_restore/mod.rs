@@ -10,7 +10,7 @@ mod observe;
 pub(crate) mod orders;
 pub(crate) mod plan;
 mod source;
-mod status;
+pub(crate) mod status;
 pub(crate) mod steps;
 
 use std::sync::Arc;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::{FAILED, WAITING, WORKING};
@@ -10,6 +11,7 @@ use crate::controllers::context::Context;
 use crate::controllers::error::Error;
 use crate::controllers::write_status::{Fence, write_status};
 use crate::crd::{EtcdRestore, EtcdRestoreStatus, RestorePhase, RestorePlan, RestoreRole};
+use crate::kube_ext::events::EventSpec;
 use crate::objects::names::ANNOTATION_APPROVE;
 
 /// The outcome of one reconcile.
@@ -43,6 +45,23 @@ pub async fn write(
         Progress::Approved(_) | Progress::Prepared(_) => Duration::ZERO,
         Progress::Inspecting | Progress::Working(_) | Progress::Completed => WORKING,
     };
+    let said = status(restore, progress, context.clock.now());
+    // An approval that was withdrawn meanwhile must not count.
+    let fence = if restore.phase().is_under_way() {
+        Fence::Uid
+    } else {
+        Fence::ResourceVersion
+    };
+    write_status(restore, restore.status.as_ref(), &said, fence, context).await?;
+    Ok(pause)
+}
+
+/// The new status, and events about what has changed.
+pub(crate) fn status(
+    restore: &EtcdRestore,
+    progress: Progress,
+    now: Timestamp,
+) -> (EtcdRestoreStatus, Vec<EventSpec>) {
     let mut status = restore.status.clone().unwrap_or_default();
     let mut conditions = Conditions::unknown(&[READY, RECONCILING, STALLED]);
     conditions.set(RECONCILING, false, Reason::Idle, "");
@@ -55,27 +74,10 @@ pub async fn write(
         None => {}
     }
     conditions.set_ready(&[]);
-    let (events, generation) = (
-        conditions.events(&status.conditions),
-        restore.metadata.generation,
-    );
-    status.conditions = conditions.merged(&status.conditions, generation, context.clock.now());
-    status.observed_generation = generation;
-    // An approval that was withdrawn meanwhile must not count.
-    let fence = if restore.phase().is_under_way() {
-        Fence::Uid
-    } else {
-        Fence::ResourceVersion
-    };
-    write_status(
-        restore,
-        restore.status.as_ref(),
-        &(status, events),
-        fence,
-        context,
-    )
-    .await?;
-    Ok(pause)
+    let events = conditions.events(&status.conditions);
+    status.observed_generation = restore.metadata.generation;
+    status.conditions = conditions.merged(&status.conditions, status.observed_generation, now);
+    (status, events)
 }
 
 /// Sets phase, plan and notes. Returns why the restore is not ready.

@@ -1,5 +1,6 @@
 //! Gives a cluster whose API is back to its own operator, which changes nothing until the ledger has the new cluster.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 
 use k8s_openapi::api::coordination::v1::Lease;
@@ -14,7 +15,8 @@ use super::{Rescue, etcd, versions};
 use crate::conditions::{PAUSED, is_true};
 use crate::controllers::etcd_cluster::plan::inputs::last_generation;
 use crate::controllers::etcd_cluster::plan::restored::{SKIPPED_GENERATIONS, refounded};
-use crate::crd::{ControlPlane, EtcdCluster, EtcdRestore, RestorePhase, RestoreRole};
+use crate::controllers::etcd_restore::status::{Progress, status as status_after};
+use crate::crd::{ControlPlane, EtcdCluster, EtcdRestore, EtcdRestoreStatus, RestoreRole};
 use crate::deliver::{self, Program};
 use crate::domain::{peer_url, rfc3339};
 use crate::objects::{ledger, names};
@@ -23,12 +25,14 @@ use crate::ops::wait::{Wait, of_status};
 use crate::ops::{Result, completion};
 use crate::reporter::say;
 use crate::runtime::clock::Clock;
+use crate::workload::is_node_ready;
 
 pub(super) struct HandOver<'a> {
     rescue: &'a Rescue<'a>,
     journal: &'a Journal,
     /// The revision at which the API came back. Whatever is older may be from before the outage.
     since: i64,
+    has_operator: Cell<bool>,
 }
 
 impl<'a> HandOver<'a> {
@@ -46,6 +50,7 @@ impl<'a> HandOver<'a> {
             rescue,
             journal,
             since,
+            has_operator: Cell::new(false),
         })
     }
 
@@ -166,20 +171,18 @@ impl<'a> HandOver<'a> {
             );
             if plan.machines.iter().any(|row| row.role == RestoreRole::Off) {
                 let restores = self.api::<EtcdRestore>(&client);
-                if restores
-                    .get_metadata_opt(&restore.name_any())
-                    .await?
-                    .is_none()
-                {
-                    restores.create(&params, &restore).await?;
-                }
-                let done = json!({"status": {"phase": RestorePhase::Completed, "plan": plan, "conditions": []}});
+                let mut done = match restores.get_opt(&restore.name_any()).await? {
+                    Some(stored) => stored,
+                    None => restores.create(&params, &restore).await?,
+                };
+                done.status = Some(EtcdRestoreStatus {
+                    plan: Some(plan.clone()),
+                    ..EtcdRestoreStatus::default()
+                });
+                done.status =
+                    Some(status_after(&done, Progress::Completed, Clock::system().now()).0);
                 restores
-                    .patch_status(
-                        &restore.name_any(),
-                        &PatchParams::default(),
-                        &Patch::Merge(done),
-                    )
+                    .replace_status(&done.name_any(), &params, &done)
                     .await?;
             }
             let mut joining = plan.clone();
@@ -259,7 +262,10 @@ impl<'a> HandOver<'a> {
         let is_held = of_status(&object, |status| Some(is_true(&status.conditions, PAUSED)))?;
         if !leases.iter().any(is_new) || (is_held && object.spec.paused != Some(true)) {
             return Err(Wait::For("the operator".to_owned()));
-        } else if is_held {
+        } else if !self.has_operator.replace(true) {
+            say(name, "its operator is back");
+        }
+        if is_held {
             return Ok(());
         }
         let is_listed = |one: &&Machine| {
@@ -300,18 +306,24 @@ impl<'a> HandOver<'a> {
                 .map(|one| one.host.name.clone()),
         );
         let has_network = object.spec.addons.iter().flatten().next().is_some();
-        for node in &back {
-            let lease = Api::<Lease>::namespaced(client.clone(), "kube-node-lease")
+        self.are_back(&client, &back, has_network).await
+    }
+
+    /// Whether the kubelets of these `nodes` have been heard of since the API came back, and are Ready if they can be.
+    async fn are_back(
+        &self,
+        client: &Client,
+        nodes: &[String],
+        has_network: bool,
+    ) -> Result<(), Wait> {
+        let leases = Api::<Lease>::namespaced(client.clone(), "kube-node-lease");
+        for node in nodes {
+            let is_heard = leases
                 .get_opt(node)
-                .await?;
+                .await?
+                .is_some_and(|lease| number(lease.resource_version()) > self.since);
             let found = Api::<Node>::all(client.clone()).get_opt(node).await?;
-            let mut conditions = found
-                .and_then(|node| node.status?.conditions)
-                .into_iter()
-                .flatten();
-            let is_ready =
-                !has_network || conditions.any(|one| one.type_ == "Ready" && one.status == "True");
-            if !is_ready || !lease.is_some_and(|lease| is_new(&lease)) {
+            if !is_heard || (has_network && !found.as_ref().is_some_and(is_node_ready)) {
                 return Err(Wait::For(format!("Node {node} to be Ready")));
             }
         }
