@@ -36,6 +36,7 @@ pub(super) fn report(settings: &Settings, is_busy: bool, now: Timestamp) -> Host
     HostReport {
         booted: seconds.and_then(|seconds| Timestamp::from_second(seconds).ok()),
         reboot_required: words.next().is_some(),
+        ..HostReport::default()
     }
 }
 

@@ -11,7 +11,8 @@ use jiff::Timestamp;
 use super::disk::{place, with_ours};
 use crate::bounds::Bound;
 use crate::domain::sha256_hex;
-use crate::machine::{
+use crate::domain::KubeVersion;
+use crate::machine::{MachinePod, 
     BOOTSTRAP_KUBECONFIG, KUBELET_CERTIFICATE, KUBELET_CONFIG, KUBELET_FILES, ReportedFile, lasting,
 };
 use crate::pki::state::client_certificate;
@@ -62,6 +63,12 @@ pub(super) fn files(folders: &[String]) -> Result<Vec<ReportedFile>, TooManyFile
 pub(super) fn kubelet_files() -> impl Iterator<Item = ReportedFile> {
     let paths = KUBELET_FILES.into_iter().flat_map(with_ours);
     paths.filter_map(|path| file(&path).ok())
+}
+
+/// The release in the API server's manifest.
+pub(super) fn api_server_version() -> Option<KubeVersion> {
+    let manifest = fs::read(place(Path::new(&MachinePod::ApiServer.manifest()))).ok()?;
+    seedbed_core::machine::host::api_server_version(&manifest)
 }
 
 /// Whether the machine has cgroup v1, and the kubelet's configuration does not accept it.

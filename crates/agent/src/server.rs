@@ -284,7 +284,8 @@ async fn get_report(
         let is_busy = report.restart.iter().any(|last| last.step.is_some());
         let asked = query.filter(|query| query == "boot");
         let host = asked.map(|_| reboot::report(settings, is_busy, Clock::system().now()));
-        Ok::<_, TooManyFiles>((report, host.unwrap_or_default(), probe))
+        let host = HostReport { api_server_version: report::api_server_version(), ..host.unwrap_or_default() };
+        Ok::<_, TooManyFiles>((report, host, probe))
     });
     let (mut report, host, probe) = seen.await.map_err(|error| refused(&error))?;
     if let Some(probe) = probe {

@@ -18,7 +18,7 @@ pub struct Live {
     pub revisions: Revisions,
     /// Readiness of the API server on each serving machine; `None`: nothing listens.
     pub api_servers: BTreeMap<NodeName, Option<Readiness>>,
-    /// The oldest version that API servers report; `None`: one of them has reported none.
+    /// The oldest version that API servers report, or their agents after a take-back; `None`: it is not known of all.
     pub api_version: Option<KubeVersion>,
     /// The Nodes of serving machines that have registered.
     pub nodes: Vec<NodeView>,

@@ -72,6 +72,12 @@ pub async fn probe_machines(
         };
         let (group, servers) = (published.group(&live), published.servers());
         let served = driver.served_certificates(&group, &servers).await;
+        // A copy of the keys may be from the first day, and be taken back while no API server is ready.
+        let kept = status.and_then(|status| status.kept.as_ref());
+        if live.api_version.is_none() && kept.is_some_and(|kept| kept.taken_back.is_some()) {
+            let found = driver.other_api_server_version(&group).await;
+            live.api_version = found.filter(|found| found.minor > release.minor);
+        }
         live.answers.take_in(served);
         if control_plane.etcd.external().is_some() {
             let name = &control_plane.name;

@@ -3,19 +3,24 @@
 use futures::TryStreamExt;
 use jiff::SignedDuration;
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::DeleteParams;
+use kube::api::{DeleteParams, Patch, PatchParams};
 use kube::{Api, ResourceExt};
+use serde_json::json;
 
 use super::observe::Observed;
 use super::orders;
 use super::plan::Source;
-use crate::backup::{self, Content, Identities, Manifest};
+use crate::backup::{self, Identities, Manifest, Store};
 use crate::bounds::Bound;
+use crate::capsule::Capsule;
 use crate::controllers::backups;
 use crate::controllers::error::{Error, Stop};
-use crate::crd::{RestoreMachine, RestorePlan, RestoredBackup};
+use crate::crd::{ControlPlane, RestoreMachine, RestorePlan, RestoredBackup};
+use crate::domain::KubeVersion;
 use crate::kube_ext::owner::controller_of;
 use crate::kube_ext::read::get_opt;
+use crate::objects::kept::Keyed;
+use crate::resolve::control_plane::known_version;
 use crate::versions::etcd_minor;
 
 /// Key of the identity in its Secret.
@@ -42,7 +47,13 @@ pub async fn proven(
             revision,
         });
     }
-    let (manifest, mut content) = open(observed, backup, &backup.name).await?;
+    let (store, manifest, identities) = open(observed, backup, &backup.name).await?;
+    let capsule = store
+        .capsule(&manifest, &identities)
+        .await
+        .map_err(unusable)?;
+    catch_up(observed, &capsule).await?;
+    let mut content = store.snapshot(&manifest, &identities);
     let (name, made_by, runs) = (
         manifest.name,
         &manifest.origin.etcd_version,
@@ -63,6 +74,36 @@ pub async fn proven(
     })
 }
 
+/// Gives a ControlPlane the release that wrote a backup, if it knows only an earlier one: its keys may be from before an upgrade,
+/// and no machine may be left to tell.
+async fn catch_up(observed: &Observed<'_>, capsule: &[u8]) -> Result<(), Stop<String>> {
+    let (Some(object), Ok(capsule)) = (&observed.control_plane, Capsule::from_bytes(capsule))
+    else {
+        return Ok(());
+    };
+    let saved = ControlPlane::status_with(capsule.summary.versions);
+    let version = saved
+        .version
+        .as_ref()
+        .and_then(|version| version.parse::<KubeVersion>().ok());
+    let is_later = |version: &KubeVersion| {
+        known_version(object).is_some_and(|known| known.minor < version.minor)
+    };
+    let Some(version) = version.filter(is_later) else {
+        return Ok(());
+    };
+    let patch =
+        Patch::Merge(json!({"status": {"version": saved.version, "published": saved.published}}));
+    let api: Api<ControlPlane> = observed.context.api(object);
+    let written = api
+        .patch_status(&object.name_any(), &PatchParams::default(), &patch)
+        .await;
+    written.map_err(Error::api("writing the version of a backup"))?;
+    Err(Stop::At(format!(
+        "the backup is of Kubernetes {version}; the plan follows once the ControlPlane has taken that version"
+    )))
+}
+
 /// Sends the snapshot of the backup `name` to the founder's agent.
 pub async fn send(
     observed: &Observed<'_>,
@@ -70,7 +111,8 @@ pub async fn send(
     name: &str,
     founder: &RestoreMachine,
 ) -> Result<(), Stop<String>> {
-    let (_, content) = open(observed, backup, name).await?;
+    let (store, manifest, identities) = open(observed, backup, name).await?;
+    let content = store.snapshot(&manifest, &identities);
     orders::send(observed, content, founder)
         .await
         .map_err(Stop::At)
@@ -80,7 +122,7 @@ async fn open(
     observed: &Observed<'_>,
     backup: &RestoredBackup,
     name: &str,
-) -> Result<(Manifest, Content), Stop<String>> {
+) -> Result<(Store, Manifest, Identities), Stop<String>> {
     let (cluster, secret) = (&observed.cluster, &backup.identity_secret_name);
     let store = backups::store(observed.context, cluster)
         .await
@@ -104,8 +146,7 @@ async fn open(
     let identities = Identities::parse(&String::from_utf8_lossy(&data.ok_or_else(lacks)?.0));
     let identities = identities.map_err(|error| Stop::At(format!("Secret {secret}: {error}")))?;
     let manifest = store.find(name).await.map_err(unusable)?;
-    let content = store.snapshot(&manifest, &identities);
-    Ok((manifest, content))
+    Ok((store, manifest, identities))
 }
 
 fn unusable(error: backup::Error) -> Stop<String> {

@@ -12,8 +12,10 @@ use super::status::told;
 use super::{Driver, MachineMemory};
 use crate::bounds::Bound;
 use crate::controllers::node_steps::until_deadline;
+use crate::domain::KubeVersion;
 use crate::domain::{HostPort, NodeName, untrusted};
-use crate::machine::{Account, Accounts, DeviationKind, Wanted};
+use crate::machine::host::HostReport;
+use crate::machine::{Account, Accounts, DeviationKind, MachinePod, Wanted};
 use crate::rollout::group::{GroupMachine, MachineGroup, Role};
 use crate::rollout::{ANSWER_PERIOD, MachineAnswers, ServedCertificates, TlsServer};
 
@@ -108,6 +110,32 @@ impl<K: Resource<DynamicType = ()> + Sync> Driver<'_, K> {
             memory.asked.put(Arc::new(()), now);
         }
         answers
+    }
+
+    /// The oldest release of the API servers whose agents have answered, whether or not these servers run. `None`: one does not
+    /// say, or has the manifest that it should have.
+    pub async fn other_api_server_version(&self, group: &MachineGroup<'_>) -> Option<KubeVersion> {
+        let manifest = MachinePod::ApiServer.manifest();
+        let mut versions = Vec::new();
+        for (machine, account) in group
+            .machines
+            .iter()
+            .filter_map(|one| Some((one, one.account()?)))
+        {
+            account
+                .deviations
+                .iter()
+                .find(|file| file.path == manifest)?;
+            let (agent, request) = (
+                server(group, machine).ok()?,
+                http::Request::get("/v1/report").body(Vec::new()),
+            );
+            let answer = self
+                .trust?
+                .call(&agent, true, request, group.namespace, self.context);
+            versions.push(HostReport::from_json(&answer.await.ok()?)?.api_server_version?);
+        }
+        versions.into_iter().min()
     }
 
     /// When the certificates that machines serve expire, as far as that is known.

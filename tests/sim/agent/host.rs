@@ -25,9 +25,18 @@ pub fn report(machine: &Machine, query: Option<&str>, now: Timestamp) -> Respons
     let host = query.filter(|query| *query == "boot").map(|_| HostReport {
         booted: agent.host.rebooted.or(Some(machine.booted_at)),
         reboot_required: agent.host.reboot_required,
+        ..HostReport::default()
     });
     let mut report = json!(report);
-    report["host"] = json!(host.unwrap_or_default());
+    let manifest = machine
+        .disk
+        .read(&seedbed::machine::MachinePod::ApiServer.manifest());
+    let api_server_version =
+        manifest.and_then(|it| seedbed::machine::host::api_server_version(&it));
+    report["host"] = json!(HostReport {
+        api_server_version,
+        ..host.unwrap_or_default()
+    });
     respond(200, report.to_string())
 }
 

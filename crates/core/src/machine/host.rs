@@ -16,6 +16,7 @@ use super::{
     MachineReport, MachineSpec, ReportedFile, RestartStep, Wanted, json,
 };
 use crate::crd::{FileReader, RolloutReboot};
+use crate::domain::KubeVersion;
 
 /// Deviations without a file, which say that a reboot is due, and that the agent knows no host changes.
 const REBOOT: &str = "/etc/seedbed/notes/reboot";
@@ -36,6 +37,15 @@ pub struct HostReport {
     pub booted: Option<Timestamp>,
     /// `/run/reboot-required` exists.
     pub reboot_required: bool,
+    /// Release in the manifest of its API server, whether or not that runs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub api_server_version: Option<KubeVersion>,
+}
+
+/// The release in the tag of an API server's image.
+pub fn api_server_version(manifest: &[u8]) -> Option<KubeVersion> {
+    let image = super::main_image(manifest)?;
+    KubeVersion::reported(image.split('@').next()?.rsplit(':').next()?)
 }
 
 /// What happens on the host, besides the files of a [`Change`].

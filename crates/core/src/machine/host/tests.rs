@@ -58,6 +58,7 @@ fn a_machine_reboots_once_whatever_its_clock_says() {
         let host = HostReport {
             booted: Some(clock - SignedDuration::from_mins(uptime)),
             reboot_required: true,
+            ..HostReport::default()
         };
         let reboot = RolloutReboot {
             after: Some(format!("2027-01-01T{after}:00Z")),
