@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -112,6 +113,7 @@ fn a_backup_comes_back_on_running_machines_and_after_the_loss_of_machines_and_se
         cluster.kubectl(&["create", "configmap", "later"])?;
         let latest = ["--backup", "latest", "--identity", &file, "--yes"];
 
+        leaves_no_identity_when_it_is_ended(stage, &file)?;
         let operator = std::thread::scope(|scope| {
             let restoring = scope.spawn(|| restore(&cluster, &latest));
             wait_said(stage, "Replacing")?;
@@ -150,6 +152,21 @@ fn a_backup_comes_back_on_running_machines_and_after_the_loss_of_machines_and_se
                 "--source-is-off",
             ],
         )?;
+        // As if the keys were from before an upgrade.
+        let status = |version| {
+            json!({"status": {"version": version, "published": {"version": version}}}).to_string()
+        };
+        let patch = [
+            "-n",
+            NAMESPACE,
+            "patch",
+            "controlplane",
+            "backed-up",
+            "--subresource=status",
+            "--type=merge",
+            "-p",
+        ];
+        stage.kubectl(&[&patch[..], &[&status("v1.36.8")]].concat())?;
         let install = |machine: &Machine| {
             let name = machine.name();
             block_until(&format!("a new member for {name}"), LIMIT, || {
@@ -166,6 +183,11 @@ fn a_backup_comes_back_on_running_machines_and_after_the_loss_of_machines_and_se
         std::thread::scope(|scope| {
             let restoring = scope.spawn(|| restore(&cluster, &latest));
             wait_said(stage, "seedbed deliver backed-up cp-1")?;
+            let published = stage.get("controlplane", "backed-up")?["status"]["published"].take();
+            ensure!(
+                published["version"] == manifest["spec"]["version"],
+                "{published}"
+            );
             install(&machines[0])?;
             // No registry has it.
             wait_said(stage, "whether agent.image can be pulled")?;
@@ -183,6 +205,44 @@ fn a_backup_comes_back_on_running_machines_and_after_the_loss_of_machines_and_se
         all_have(&cluster, &machines, &saved)?;
         operator.process().stop()
     });
+}
+
+/// Ends `seedbed restore` at its question, when the seed has the identity.
+fn leaves_no_identity_when_it_is_ended(stage: &MachineStage, identity: &str) -> Result<()> {
+    let has_identity = || {
+        anyhow::Ok(
+            stage
+                .kubectl(&["-n", NAMESPACE, "get", "secrets", "-o", "name"])?
+                .contains(".identity"),
+        )
+    };
+    let mut command = testbed::netns::command(stage.seed.netns(), env!("CARGO_BIN_EXE_seedbed"));
+    command.args([
+        "restore",
+        "backed-up",
+        "-n",
+        NAMESPACE,
+        "--backup",
+        "latest",
+        "--identity",
+        identity,
+    ]);
+    let mut child = command
+        .env("KUBECONFIG", stage.seed.admin_kubeconfig())
+        .stdin(Stdio::piped())
+        .spawn()?;
+    wait_said(stage, "AwaitingApproval")?;
+    ensure!(has_identity()?, "it has not uploaded the identity");
+    // Waiting would close its input, which is an answer.
+    let _input = child.stdin.take();
+    Command::new("kill")
+        .args(["-INT", &child.id().to_string()])
+        .status()?;
+    ensure!(
+        child.wait()?.code() == Some(130) && !has_identity()?,
+        "the identity has stayed in the seed"
+    );
+    Ok(())
 }
 
 /// Turns backups on. Returns their store, and the file with the identity that opens them.

@@ -19,27 +19,54 @@ use serde_json::{Map, Value, json};
 
 use crate::store::{Change, Id, Object, Store, items};
 
-const KINDS: [&str; 19] = [
+const KINDS: [&str; 24] = [
     "CertificateSigningRequest",
     "ClusterRole",
     "ClusterRoleBinding",
     "ConfigMap",
     "ControlPlane",
+    "CustomResourceDefinition",
     "DaemonSet",
     "Deployment",
     "EtcdCluster",
     "EtcdRestore",
     "Event",
     "Lease",
+    "Namespace",
     "Node",
     "NodePool",
     "Pod",
+    "PodDisruptionBudget",
     "Role",
     "RoleBinding",
     "Secret",
     "Service",
     "ServiceAccount",
+    "ValidatingAdmissionPolicy",
+    "ValidatingAdmissionPolicyBinding",
 ];
+
+fn plural(kind: &str) -> String {
+    (kind.to_lowercase() + "s").replace("policys", "policies")
+}
+
+/// The answer to a request for the kinds of an API group. `None`: it asks for something else.
+pub fn discovery(path: &str) -> Option<Response> {
+    let version = path
+        .strip_prefix("/api/")
+        .filter(|rest| !rest.contains('/'));
+    let version = version.or(path
+        .strip_prefix("/apis/")
+        .filter(|rest| rest.matches('/').count() == 1))?;
+    let resources = KINDS.map(|kind| {
+        let is_global = ["Certificate", "Cluster", "Custom", "Namespace", "Validating"].iter().any(|start| kind.starts_with(start));
+        json!({"name": plural(kind), "singularName": "", "kind": kind, "namespaced": !is_global && kind != "Node", "verbs": []})
+    });
+    Some(respond(
+        200,
+        json!({"groupVersion": version, "resources": resources}).to_string(),
+    ))
+}
 
 pub type Response = http::Response<UnsyncBoxBody<Bytes, Infallible>>;
 
@@ -79,13 +106,12 @@ impl Request {
         let parts: Vec<&str> = request.uri().path().split('/').skip(1).collect();
         let below_version = &parts[if parts[0] == "api" { 2 } else { 3 }..];
         let (namespace, rest) = match below_version {
-            ["namespaces", namespace, rest @ ..] => (*namespace, rest),
+            ["namespaces", namespace, rest @ ..] if !rest.is_empty() => (*namespace, rest),
             rest => ("", rest),
         };
-        let singular = rest[0].strip_suffix('s').unwrap_or_default();
         let Some(kind) = KINDS
             .into_iter()
-            .find(|kind| kind.eq_ignore_ascii_case(singular))
+            .find(|kind| rest.first() == Some(&&*plural(kind)))
         else {
             let message = "the server could not find the requested resource";
             return Err(Failure(404, "NotFound", message.to_owned()));
@@ -204,6 +230,10 @@ impl Request {
             Method::DELETE => return Ok((id, None)),
             Method::PUT => whole = body,
             _ if self.is_apply => apply(&mut whole, &body, &self.query["fieldManager"]),
+            _ if body.is_array() => {
+                let patch: json_patch::Patch = serde_json::from_value(body).unwrap();
+                json_patch::patch(&mut whole, &patch).unwrap();
+            }
             _ => json_patch::merge(&mut whole, &body),
         }
         // A subresource changes only the status, and the resource itself everything else.
@@ -231,6 +261,21 @@ impl Request {
             of: self.id.clone(),
             terms: all,
         }
+    }
+
+    /// Deletes what a request without a name selects. `None`: it is another request.
+    pub fn delete_collection(&self, store: &mut Store) -> Option<Response> {
+        if self.method != Method::DELETE || !self.id.name.is_empty() {
+            return None;
+        }
+        let (answer, selector) = (self.list(store), self.selector());
+        let selected = store
+            .all(self.id.kind)
+            .filter(|object| selector.matches(object));
+        for object in selected.cloned().collect::<Vec<_>>() {
+            store.delete(&object.id);
+        }
+        Some(answer)
     }
 
     fn list(&self, store: &Store) -> Response {

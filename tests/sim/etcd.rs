@@ -19,7 +19,7 @@ type Machines = BTreeMap<String, Machine>;
 /// A cluster as its members know it.
 #[derive(Clone)]
 pub struct Etcd {
-    id: ClusterId,
+    pub id: ClusterId,
     pub members: Vec<ListedMember>,
     leader: Option<MemberId>,
     pub revision: i64,

@@ -221,7 +221,12 @@ impl Machine {
     /// A machine with an empty disk that boots from a machine config. Unless that has an address, it gets the `leased` one.
     pub fn boot(name: &str, config: &Object, leased: IpAddr, seed: &Seed, now: Timestamp) -> Self {
         let mut disk = Disk::default();
-        for file in user_data::parse(&config.data(secret_names::VALUE).unwrap()).write_files {
+        let user_data = String::from_utf8(config.data(secret_names::VALUE).unwrap()).unwrap();
+        let files = match user_data.strip_prefix("#!/bin/sh") {
+            Some(script) => user_data::of_script(script),
+            None => user_data::parse(user_data.as_bytes()).write_files,
+        };
+        for file in files {
             disk.write(&file.path, file.mode(), file.bytes());
         }
         let servers = Servers::of(&disk);

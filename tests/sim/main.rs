@@ -3,7 +3,9 @@
 //!
 //! A script has commands at the left, and below each of them an indented transcript, which `UPDATE=1` rewrites. [`command`] lists
 //! the commands. [`simulation`] decides when the operator reconciles, [`network`] connects it to the [`world`], and the transcript
-//! is written from the requests that arrive there. Nothing here uses a socket or depends on a real clock.
+//! is written from the requests that arrive there. Nothing here uses a socket, and no scenario depends on a real clock.
+//!
+//! [`interrupted`] runs commands in the same world, whose machines it reaches as [`servers`].
 #![allow(
     clippy::large_futures,
     clippy::unwrap_used,
@@ -17,12 +19,14 @@ mod etcd;
 #[path = "../support/etcd_access.rs"]
 mod etcd_access;
 mod expectations;
+mod interrupted;
 #[path = "../support/kstatus.rs"]
 mod kstatus;
 mod machine;
 mod network;
 mod script;
 mod seed;
+mod servers;
 mod simulation;
 #[path = "../support/status_rules.rs"]
 mod status_rules;

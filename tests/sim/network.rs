@@ -19,7 +19,7 @@ use seedbed::workload::ClientError;
 use serde_json::json;
 use tower::BoxError;
 
-use crate::api::{Failure, Request, Response, respond};
+use crate::api::{Failure, Request, Response, discovery, respond};
 use crate::machine::{Listener, Machine};
 use crate::world::{Shared, World};
 use crate::{agent, etcd, seed};
@@ -153,6 +153,13 @@ fn serve_workload(world: &mut World, name: &str, request: &http::Request<Bytes>)
             "etcdserver: request timed out".to_owned(),
         )
         .response(),
+        path if let Some(kinds) = discovery(path) => kinds,
+        path if world.is_own_seed
+            && (path.contains("/apis/seedbed.dev/") || path.contains("/namespaces/clusters/")) =>
+        {
+            let served = Request::parse(request).and_then(|request| seed::serve(world, &request));
+            served.unwrap_or_else(Failure::response)
+        }
         _ => {
             let workload = world
                 .workloads

@@ -15,6 +15,8 @@ use crate::simulation::Simulation;
 use crate::world::World;
 
 const INDENT: &str = "    ";
+/// That of the operator.
+pub const IMAGE: &str = "registry.example.net/seedbed:of-the-operator";
 
 /// How long the new operator runs in `after <scenario>`. It changes no etcd member until it has watched them for ten seconds.
 const WARM_UP: Duration = Duration::from_secs(15);
@@ -52,7 +54,7 @@ pub fn told(text: &str) -> String {
 }
 
 fn play(name: &str, text: &str) -> Played {
-    seedbed::own_image::set("registry.example.net/seedbed:of-the-operator".to_owned());
+    seedbed::own_image::set(IMAGE.to_owned());
     let earlier = text
         .lines()
         .next()

@@ -110,6 +110,9 @@ pub fn serve(world: &mut World, request: &Request) -> Result<Response, Failure> 
     }
     let change = request.write(&mut world.seed.store, world.clock.now())?;
     match (&change.before, &change.after) {
+        // A command has emptied the status.
+        (_, Some(after))
+            if request.subresource.is_some() && after["status"] == serde_json::json!({}) => {}
         (Some(before), Some(after)) if request.subresource.is_some() => {
             let broken = status_rules::broken(after);
             assert!(broken.is_empty(), "{broken:?} in {:#}", after.json());

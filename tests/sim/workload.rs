@@ -55,6 +55,9 @@ impl Workload {
         if !request.writes() {
             return request.read(&mut self.store);
         }
+        if let Some(answer) = request.delete_collection(&mut self.store) {
+            return Ok(answer);
+        }
         match request.subresource.as_deref() {
             Some("eviction") => return self.evict(&request.id, log),
             Some("approval") => {
@@ -144,6 +147,38 @@ impl Workload {
         self.store.put(&id, set, now);
         self.store
             .put(&pod_id(&format!("kube-system/kube-proxy-{node}")), pod, now);
+    }
+
+    /// Has every Deployment run, and the kubelets of `nodes` and the operator renew their Leases. Returns whether the operator is
+    /// installed.
+    pub fn run_deployments<'a>(
+        &mut self,
+        nodes: impl Iterator<Item = &'a str>,
+        now: Timestamp,
+    ) -> bool {
+        for deployment in self.store.all("Deployment").cloned().collect::<Vec<_>>() {
+            let mut running = deployment.json();
+            let (generation, count) = (
+                &deployment["metadata"]["generation"],
+                &deployment["spec"]["replicas"],
+            );
+            running["status"] = json!({
+                "observedGeneration": generation, "replicas": count, "updatedReplicas": count, "availableReplicas": count, "readyReplicas": count,
+            });
+            self.store.put(&deployment.id, running, now);
+        }
+        let is_installed = self
+            .store
+            .get(&Id::new("Deployment", "seedbed-system", "seedbed"))
+            .is_some();
+        let leases = nodes.map(|node| ("kube-node-lease", node));
+        for (namespace, name) in leases.chain(is_installed.then_some(("seedbed-system", "seedbed")))
+        {
+            let lease = json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "spec": {"renewTime": format!("{now:.6}")}});
+            self.store
+                .put(&Id::new("Lease", namespace, name), lease, now);
+        }
+        is_installed
     }
 
     pub fn end_pod(&mut self, pod: &str) {

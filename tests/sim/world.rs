@@ -26,6 +26,8 @@ pub struct World {
     pub workloads: BTreeMap<String, Workload>,
     /// How long the agents on machines of EtcdClusters take to answer.
     pub agents_take: Duration,
+    /// The API servers on the machines serve the objects of the seed, too.
+    pub is_own_seed: bool,
     pub log: Log,
 }
 
@@ -52,6 +54,7 @@ impl World {
             etcds: BTreeMap::new(),
             workloads: BTreeMap::new(),
             agents_take: Duration::ZERO,
+            is_own_seed: false,
             log: Log::default(),
         }
     }

@@ -90,8 +90,46 @@ pub fn parse(user_data: &[u8]) -> CloudConfig {
     let document = document(user_data);
     assert!(document.is_ascii());
     assert!(document.starts_with("#cloud-config\n"), "first line");
-    let mut config: CloudConfig =
-        serde_saphyr::from_str(&document).unwrap_or_else(|error| panic!("{error}\n{document}"));
+    with_copies(
+        serde_saphyr::from_str(&document).unwrap_or_else(|error| panic!("{error}\n{document}")),
+    )
+}
+
+/// The files that a script, or a part of one, writes.
+pub fn of_script(mut script: &str) -> Vec<Entry> {
+    let runcmd = script.lines().map(|line| Command::Line(line.to_owned()));
+    let runcmd = runcmd
+        .filter(|line| matches!(line, Command::Line(line) if line.contains("/components")))
+        .collect();
+    let mut write_files = Vec::new();
+    while let Some((source, rest)) = script
+        .split_once("\nprintf %s ")
+        .and_then(|(_, rest)| rest.split_once(" | put "))
+    {
+        let words: Vec<&str> = rest.lines().next().unwrap_or_default().split(' ').collect();
+        let encoded = source.strip_suffix(" | base64 -d");
+        let text = || source[1..source.len() - 1].replace("'\\''", "'");
+        write_files.push(Entry {
+            path: words[2].trim_matches('\'').to_owned(),
+            permissions: words[0].to_owned(),
+            owner: words[1].trim_matches('\'').to_owned(),
+            encoding: encoded.map(|_| "b64".to_owned()),
+            content: encoded.map_or_else(text, str::to_owned),
+            defer: false,
+        });
+        script = rest;
+    }
+    with_copies(CloudConfig {
+        hostname: None,
+        fqdn: None,
+        bootcmd: Vec::new(),
+        write_files,
+        runcmd,
+    })
+    .write_files
+}
+
+fn with_copies(mut config: CloudConfig) -> CloudConfig {
     let copying = config.runcmd.iter().find_map(|command| match command {
         Command::Line(line) if line.contains("base64 -w0") => Some(line),
         _ => None,

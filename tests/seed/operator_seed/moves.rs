@@ -208,7 +208,14 @@ fn a_cluster_whose_machines_are_off_moves_there_and_back_however_often_the_comma
             Ok(now)
         });
         let changed = changed.await?;
-        user.runs("move prod -n move-b --to-kubeconfig seed --to-namespace move-a")?;
+        let mut back =
+            user.seedbed("move prod -n move-b --to-kubeconfig seed --to-namespace move-a");
+        let mut steps = 0;
+        while let Err(error) = progress::output(back.env("SEEDBED_TEST_STEPS", "steps")) {
+            ensure!(error.to_string().contains("stopped after the step"), error);
+            steps += 1;
+        }
+        ensure!(steps >= 3, "it was interrupted only {steps} times");
         has_keys(&a, &changed).await?;
         ensure!(a.founded("prod").await? == founding, "it was founded again");
         b.condition("prod", "Paused", "True", "Moved").await?;

@@ -1,0 +1,280 @@
+//! The simulated machines as a command sees them over SSH. Each script is known by its text, and answered from the machine's
+//! disk. `tests/e2e` runs the scripts themselves.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::IpAddr;
+use std::sync::Mutex;
+
+use async_trait::async_trait;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use futures::StreamExt;
+use futures::stream::BoxStream;
+use seedbed::controllers::Dialer;
+use seedbed::deliver::{Script, SshError, Transport};
+use seedbed::domain::{HostPort, sha256_hex};
+use seedbed::machine::AGENT_MANIFEST;
+use seedbed::objects::names;
+use seedbed::runtime::clock::Clock;
+use serde_json::{Value, json};
+
+use crate::agent::Agent;
+use crate::machine::{self, Machine};
+use crate::store::Store;
+use crate::world::{Shared, World};
+use crate::{seed, user_data};
+
+const CA: &str = "/etc/kubernetes/pki/ca.crt";
+
+/// The server at 198.18.0.11 is `cp-1`, and so on.
+pub struct Servers {
+    world: Shared,
+    /// By name.
+    states: Mutex<BTreeMap<String, State>>,
+}
+
+/// What a server has beside its machine.
+#[derive(Default)]
+struct State {
+    /// By their hash.
+    uploads: BTreeMap<String, Vec<u8>>,
+    images: Vec<String>,
+    restore_lock: Vec<u8>,
+    /// How often a script has changed it.
+    deliveries: usize,
+}
+
+fn name_of(destination: &str) -> String {
+    format!("cp-{}", destination.strip_prefix("198.18.0.1").unwrap())
+}
+
+impl Servers {
+    pub fn new(world: Shared) -> Self {
+        Self {
+            world,
+            states: Mutex::default(),
+        }
+    }
+
+    /// How often a script has changed each server.
+    pub fn deliveries(&self) -> Vec<usize> {
+        self.states
+            .lock()
+            .unwrap()
+            .values()
+            .map(|state| state.deliveries)
+            .collect()
+    }
+
+    fn answer(&self, destination: &str, script: Script<'_>) -> String {
+        let Script {
+            text,
+            arguments,
+            input,
+        } = script;
+        let (name, address) = (name_of(destination), destination.parse().unwrap());
+        let (mut world, mut states) = (self.world.lock(), self.states.lock().unwrap());
+        let state = states.entry(name.clone()).or_default();
+        let machine = world.machines.get(&name);
+        let facts = facts(&name, address, machine, state);
+        match text {
+            include_str!("../../src/deliver/facts.sh") => return facts,
+            include_str!("../../src/deliver/trouble.sh") => {}
+            include_str!("../../src/deliver/start.sh") => {
+                deliver(&mut world, (&name, address), state, arguments)
+            }
+            include_str!("../../src/ops/rescue/survey.sh") => {
+                return facts + &survey(&world, &world.machines[&name], state);
+            }
+            _ if text.ends_with(include_str!("../../src/ops/adopt/read.sh")) => {
+                let machine = machine.unwrap();
+                return facts + &survey(&world, machine, state) + &files(machine, &arguments[1..]);
+            }
+            _ if input.starts_with(include_bytes!("../../src/ops/adopt/write.sh")) => {
+                write(world.machines.get_mut(&name).unwrap(), input)
+            }
+            _ if text.contains("the upload is damaged") => drop(
+                state
+                    .uploads
+                    .insert(arguments[1].to_owned(), input.to_vec()),
+            ),
+            _ if arguments.first() == Some(&"/var/lib/seedbed-restore.json") => {
+                state.restore_lock = input.to_vec();
+                return String::from_utf8(input.to_vec()).unwrap();
+            }
+            _ => panic!("this script is not simulated:\n{text}"),
+        }
+        String::new()
+    }
+}
+
+#[async_trait]
+impl Transport for Servers {
+    async fn connect(&self, destination: &str, _: bool) -> Result<(), SshError> {
+        match self.world.lock().machines.get(&name_of(destination)) {
+            Some(machine) if !machine.answers() => Err(SshError::Connect(
+                destination.to_owned(),
+                "no route".to_owned(),
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    async fn run(
+        &self,
+        destination: &str,
+        script: Script<'_>,
+        take: &mut (dyn FnMut(String) + Send),
+    ) -> Result<(), SshError> {
+        self.connect(destination, false).await?;
+        self.answer(destination, script)
+            .lines()
+            .map(str::to_owned)
+            .for_each(take);
+        Ok(())
+    }
+
+    fn read(&self, _: &str, _: &str) -> BoxStream<'static, io::Result<Bytes>> {
+        futures::stream::iter([Err(io::ErrorKind::NotFound.into())]).boxed()
+    }
+
+    async fn tunnel(&self, _: &str, to: &HostPort) -> io::Result<HostPort> {
+        Ok(to.clone())
+    }
+
+    fn dialer(&self) -> &dyn Dialer {
+        &self.world
+    }
+}
+
+fn lines(name: &str, values: impl IntoIterator<Item = impl AsRef<str>>) -> String {
+    values.into_iter().fold(String::new(), |text, value| {
+        format!("{text}@{name} {}\n", value.as_ref())
+    })
+}
+
+fn facts(name: &str, address: IpAddr, machine: Option<&Machine>, state: &State) -> String {
+    let mut text = format!(
+        "@time {}\n@hostname {name}\n@machine-id {name}\n@architecture {}\n@glibc 2.99\n@systemd yes\n@own {address}\n@address {address}/24 static\n",
+        Clock::system().now().as_second(),
+        std::env::consts::ARCH,
+    );
+    text +=
+        &(lines("program", ["ip", "curl", "tar", "gzip", "ctr"]) + &lines("image", &state.images));
+    if let Some(machine) = machine {
+        text += &format!(
+            "@identity {}\n@kubernetes yes\n@kubelet {}\n",
+            sha256_hex(machine.disk.text(CA).unwrap()),
+            machine.kubelet_version
+        );
+        text += &lines("agent", machine.agent.as_ref().map(|_| "yes"));
+    }
+    text
+}
+
+/// What a machine says of its CA and its etcd.
+fn survey(world: &World, machine: &Machine, state: &State) -> String {
+    let mut text = lines("ca", machine.disk.text(CA).unwrap().lines())
+        + &lines(
+            "journal",
+            String::from_utf8_lossy(&state.restore_lock).lines(),
+        );
+    let Some(member) = &machine.servers.member else {
+        return text;
+    };
+    text += &(lines("member", [&member.name]) + &lines("data", machine.data_of.as_ref()));
+    let etcd = &world.etcds[machine.founding.as_ref().unwrap()];
+    if machine.runs_member(&member.name) {
+        let members = etcd.members.iter().map(|it| json!({"id": it.id.0, "name": it.name, "peerURLs": it.peer_urls, "isLearner": it.is_learner}));
+        text += &format!(
+            "@cluster {}\n@members {}\n",
+            etcd.id,
+            members.collect::<Value>()
+        );
+        text += &lines("quorum", etcd.has_quorum(&world.machines).then_some("yes"));
+    }
+    text
+}
+
+/// As `read.sh` prints them.
+fn files(machine: &Machine, paths: &[&str]) -> String {
+    let wanted = machine
+        .disk
+        .files()
+        .filter(|file| paths.iter().any(|path| file.path.starts_with(path)));
+    let printed = wanted.map(|file| {
+        format!(
+            "+{:o} root:root {}\n={}\n",
+            file.mode,
+            file.path,
+            STANDARD.encode(machine.disk.read(&file.path).unwrap())
+        )
+    });
+    printed.chain([".".to_owned()]).collect()
+}
+
+/// Makes the calls of `write.sh` that write files.
+fn write(machine: &mut Machine, script: &[u8]) {
+    let (_, calls) = str::from_utf8(script)
+        .unwrap()
+        .rsplit_once("main() {")
+        .unwrap();
+    for call in calls.replace('\'', "").lines() {
+        if let [function, mode, path, content] = call.split(' ').collect::<Vec<_>>()[..]
+            && (function != "add" || machine.disk.file(path).is_none())
+        {
+            machine.disk.write(
+                path,
+                u32::from_str_radix(mode, 8).unwrap(),
+                STANDARD.decode(content).unwrap(),
+            );
+        }
+    }
+}
+
+/// Does what `start.sh` has systemd do: a blank server is set up, and one that runs gets its agent.
+fn deliver(
+    world: &mut World,
+    (name, address): (&str, IpAddr),
+    state: &mut State,
+    arguments: &[&str],
+) {
+    state.images.push(arguments[5].to_owned());
+    let script = &state.uploads[arguments[2].rsplit('/').next().unwrap()];
+    match world.machines.get_mut(name) {
+        None => {
+            // Founders are set up before their Secrets exist.
+            let labels = json!({names::LABEL_CONTROL_PLANE: "prod"});
+            let annotations = json!({names::ANNOTATION_VERSION: crate::interrupted::VERSION});
+            let own = json!({"metadata": {"labels": labels, "annotations": annotations}, "data": {"value": STANDARD.encode(script)}});
+            let (id, now) = (
+                seed::id("Secret", &format!("prod-{name}")),
+                world.clock.now(),
+            );
+            let stored = world
+                .seed
+                .store
+                .get(&id)
+                .filter(|stored| stored.data("value").as_ref() == Some(script));
+            let config = stored.unwrap_or_else(|| Store::default().put(&id, own, now));
+            let machine = Machine::boot(name, &config, address, &world.seed, now);
+            world.machines.insert(name.to_owned(), machine);
+        }
+        Some(machine) if !script.is_empty() && machine.disk.file(AGENT_MANIFEST).is_none() => {
+            let (of_agent, _) = str::from_utf8(script)
+                .unwrap()
+                .split_once("\nfirst_boot() {")
+                .unwrap();
+            for file in user_data::of_script(of_agent) {
+                machine.disk.write(&file.path, file.mode(), file.bytes());
+            }
+            machine.agent = Some(Agent::new(name, &machine.disk));
+            machine.servers = machine::Servers::of(&machine.disk);
+        }
+        Some(_) => return,
+    }
+    state.deliveries += 1;
+    world.settle();
+}
