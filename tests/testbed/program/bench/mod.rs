@@ -39,6 +39,7 @@ mod operator;
 mod probe;
 mod publish;
 mod report;
+mod rescue;
 mod restore;
 mod rollout;
 mod seed;
@@ -90,6 +91,8 @@ pub enum Benchmark {
     Backup,
     /// Restoring 100 MiB from a backup, and from the last of three machines.
     Restore,
+    /// `seedbed restore -f` with 100 MiB, and its memory with 1 GiB.
+    Rescue,
     /// Size of the program, and time to issue the certificates of a control plane.
     Footprint,
 }
@@ -174,6 +177,9 @@ fn measure(arguments: &Arguments, report: &mut Report) -> Result<()> {
     }
     if arguments.includes(Benchmark::Servers) {
         servers::measure(report)?;
+    }
+    if arguments.includes(Benchmark::Rescue) {
+        rescue::measure(report)?;
     }
     if arguments.includes(Benchmark::Adopt) {
         adopt::measure(report)?;

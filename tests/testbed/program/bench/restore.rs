@@ -2,6 +2,7 @@
 //!
 //! Everything counts from the start of `seedbed restore --yes`, which also makes the plan, until the API serves the restored data.
 
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
@@ -56,17 +57,21 @@ pub fn measure(stage: &Stage, report: &mut Report) -> Result<()> {
     Ok(())
 }
 
-/// Adds ConfigMaps of 1 MiB each.
-fn fill(stage: &Stage) -> Result<()> {
-    let objects = (0..MEBIBYTES).map(|number| {
+/// ConfigMaps of 1 MiB each.
+pub fn config_maps(numbers: Range<u64>) -> String {
+    let object = |number| {
         json!({
             "apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": format!("data-{number}")},
             "data": {"value": half_compressible(number)},
         })
         .to_string()
-    });
+    };
+    numbers.map(object).collect()
+}
+
+fn fill(stage: &Stage) -> Result<()> {
     let file = stage.state.join("data.json");
-    std::fs::write(&file, objects.collect::<String>())?;
+    std::fs::write(&file, config_maps(0..MEBIBYTES))?;
     let create = ["create", "--validate=false", "-f", &file.to_string_lossy()];
     stage.workload_kubectl(NAME, &create).map(drop)
 }

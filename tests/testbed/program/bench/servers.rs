@@ -23,8 +23,8 @@ const HAPROXY: &str = "defaults\n mode tcp\n timeout connect 2s\n timeout client
 const REQUESTS: usize = 5000;
 
 pub fn measure(report: &mut Report) -> Result<()> {
-    let by_kubeadm = on_servers(|_, servers| by_kubeadm(&servers.servers))?;
-    on_servers(|state, servers| {
+    let by_kubeadm = on_servers(3, |_, servers| by_kubeadm(&servers.servers))?;
+    on_servers(3, |state, servers| {
         let (serving, done) = by_seedbed(servers)?;
         let ratio = by_kubeadm.as_secs_f64() / serving.as_secs_f64();
         report.goal(
@@ -42,10 +42,13 @@ pub fn measure(report: &mut Report) -> Result<()> {
     })
 }
 
-fn on_servers<T: Send>(work: impl FnOnce(&StateDir, &Servers) -> Result<T> + Send) -> Result<T> {
+pub fn on_servers<T: Send>(
+    count: u8,
+    work: impl FnOnce(&StateDir, &Servers) -> Result<T> + Send,
+) -> Result<T> {
     let (state, mut done) = (StateDir::for_test("bench")?, None);
     up::until_interrupted(&state, || {
-        let servers = Servers::start(&state, 3)?;
+        let servers = Servers::start(&state, count)?;
         servers
             .servers
             .iter()
@@ -54,6 +57,29 @@ fn on_servers<T: Send>(work: impl FnOnce(&StateDir, &Servers) -> Result<T> + Sen
         Ok(())
     })?;
     done.context("interrupted")
+}
+
+/// Runs a line of bash on the laptop, with the cluster's kubeconfig.
+pub fn run(servers: &Servers, line: &str) -> Result<String> {
+    servers.laptop.exec(&[
+        "bash",
+        "-c",
+        &format!("cd; export KUBECONFIG=/root/prod.seedbed/kubeconfig; {line}"),
+    ])
+}
+
+fn init(servers: &Servers, flags: &str) -> Result<String> {
+    let init = "seedbed init ubuntu@10.0.0.{11,12,13} --virtual-ip 10.0.0.10";
+    run(
+        servers,
+        &format!("{init} {flags} >cluster.yaml && fit-to-testbed cluster.yaml"),
+    )
+}
+
+/// Makes the README's cluster, with further `flags` for `init`.
+pub fn found(servers: &Servers, flags: &str) -> Result<()> {
+    init(servers, flags)?;
+    run(servers, "seedbed up -f cluster.yaml").map(drop)
 }
 
 fn by_kubeadm(servers: &[Machine]) -> Result<Duration> {
@@ -79,8 +105,7 @@ fn by_kubeadm(servers: &[Machine]) -> Result<Duration> {
 /// The time until three API servers are ready, and until the command ends.
 fn by_seedbed(servers: &Servers) -> Result<(Duration, Duration)> {
     let laptop = &servers.laptop;
-    let init = "cd && seedbed init ubuntu@10.0.0.{11,12,13} --virtual-ip 10.0.0.10 >cluster.yaml && fit-to-testbed cluster.yaml";
-    laptop.exec(&["bash", "-c", init])?;
+    init(servers, "")?;
     let began = Instant::now();
     std::thread::scope(|scope| {
         let up = scope.spawn(|| laptop.shell_output("cd && seedbed up -f cluster.yaml"));
