@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use crate::crd::all_crds;
 use crate::deliver::Program;
 use crate::domain::{ControlPlane, HostPort};
+use crate::objects::names;
 use crate::ops::cluster::Cluster;
 use crate::ops::state::State;
 use crate::ops::wait::Wait;
@@ -23,8 +24,6 @@ use crate::yaml;
 pub(crate) const RELEASE: &str = "seedbed";
 pub(crate) const NAMESPACE: &str = "seedbed-system";
 const VERSION: &str = "app.kubernetes.io/version";
-/// On the founders' Nodes. The operator runs on control-plane Nodes, but only the operator labels them as such.
-const FOUNDER: &str = "node-restriction.kubernetes.io/founder";
 
 pub(crate) struct Operator<'a> {
     control_plane: &'a ControlPlane,
@@ -171,7 +170,7 @@ pub(crate) fn objects(namespace: &str) -> Result<Vec<Value>, Box<dyn Error>> {
 
 /// Lets the operator start on a Node.
 pub(crate) async fn label_founder(client: &Client, node: &str) -> Result<(), Wait> {
-    let label = Patch::Merge(json!({"metadata": {"labels": {FOUNDER: ""}}}));
+    let label = Patch::Merge(json!({"metadata": {"labels": {names::NODE_LABEL_FOUNDER: ""}}}));
     let api = Api::<Node>::all(client.clone());
     let labelled = api
         .patch_metadata(node, &PatchParams::default(), &label)

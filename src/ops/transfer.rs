@@ -329,7 +329,9 @@ impl Transfer<'_> {
                 }
             }
         }
-        let protected = held.annotations().get_key_value("seedbed.dev/protected");
+        let protected = held
+            .annotations()
+            .get_key_value(names::ANNOTATION_PROTECTED);
         let protected = protected.map(|(key, value)| (key.clone(), value.clone()));
         object.annotations_mut().extend(protected);
         target.forget_status::<K>(name).await?;

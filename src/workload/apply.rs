@@ -1,6 +1,9 @@
 //! Brings the desired objects into the workload cluster.
 
 use futures::{StreamExt as _, stream};
+use k8s_openapi::api::admissionregistration::v1::{
+    ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding,
+};
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
 use k8s_openapi::api::core::v1::{ConfigMap, Service, ServiceAccount};
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, Role, RoleBinding};
@@ -246,6 +249,10 @@ fn resource(desired: &Desired) -> Result<ApiResource, ObjectError> {
         "RoleBinding" => ApiResource::erase::<RoleBinding>(&()),
         "Service" => ApiResource::erase::<Service>(&()),
         "ServiceAccount" => ApiResource::erase::<ServiceAccount>(&()),
+        "ValidatingAdmissionPolicy" => ApiResource::erase::<ValidatingAdmissionPolicy>(&()),
+        "ValidatingAdmissionPolicyBinding" => {
+            ApiResource::erase::<ValidatingAdmissionPolicyBinding>(&())
+        }
         other => return Err(ObjectError::UnknownKind(other.to_owned())),
     })
 }

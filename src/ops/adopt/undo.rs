@@ -27,7 +27,7 @@ use crate::ops::wait::{Wait, Waiter};
 use crate::pki::Ca;
 use crate::pki::secret_names;
 use crate::reporter::say;
-use crate::workload::node_pool_objects;
+use crate::workload::{node_label_policy, node_pool_objects};
 
 const GIVEN_BACK: (&str, &str) = (ANNOTATION_MOVED_TO, "kubeadm, by seedbed adopt --undo");
 const DELETION: Duration = Duration::from_secs(120);
@@ -251,7 +251,7 @@ async fn unmark(client: &Client) -> Result<()> {
     secrets
         .delete_collection(&DeleteParams::default(), &tokens)
         .await?;
-    for rights in node_pool_objects() {
+    for rights in node_pool_objects().into_iter().chain(node_label_policy()) {
         delete(client, &rights.object).await?;
     }
     Ok(())
@@ -277,7 +277,7 @@ async fn delete(client: &Client, object: &Value) -> Result<()> {
     let mut params = DeleteParams::background();
     if group == "seedbed.dev" {
         let unprotected =
-            Patch::Merge(json!({"metadata": {"annotations": {"seedbed.dev/protected": null}}}));
+            Patch::Merge(json!({"metadata": {"annotations": {names::ANNOTATION_PROTECTED: null}}}));
         unless_missing(
             api.patch_metadata(name, &PatchParams::default(), &unprotected)
                 .await,

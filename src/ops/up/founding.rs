@@ -146,7 +146,8 @@ impl<'a> Founding<'a> {
         } = self.control_plane;
         let step = async |client: Client| {
             let api = Api::<crd::ControlPlane>::namespaced(client.clone(), namespace);
-            let protected = json!({"metadata": {"annotations": {"seedbed.dev/protected": "true"}}});
+            let protected =
+                json!({"metadata": {"annotations": {names::ANNOTATION_PROTECTED: "true"}}});
             let object = api
                 .patch(name, &PatchParams::default(), &Patch::Merge(protected))
                 .await?;

@@ -20,6 +20,15 @@ pub const NODE_LABEL_POOL: &str = "node-restriction.kubernetes.io/seedbed-node-p
 pub const NODE_LABEL_CONTROL_PLANE: &str = "node-restriction.kubernetes.io/seedbed-control-plane";
 /// Label of such a Node with its pool's `drain.timeout`, in seconds.
 pub const NODE_LABEL_DRAIN_TIMEOUT: &str = "node-restriction.kubernetes.io/seedbed-drain-timeout";
+/// Label of such a Node if its pool's `rollout.onDrainTimeout` is `Wait`.
+#[doc(hidden)]
+pub const NODE_LABEL_DRAIN_WAITS: &str = "node-restriction.kubernetes.io/seedbed-drain-waits";
+/// Label of the founders' Nodes, on which the operator of `seedbed up` may run before it has labelled any Node.
+#[doc(hidden)]
+pub const NODE_LABEL_FOUNDER: &str = "node-restriction.kubernetes.io/founder";
+/// Annotation with which the chart's admission policy refuses to delete an object.
+#[doc(hidden)]
+pub const ANNOTATION_PROTECTED: &str = "seedbed.dev/protected";
 /// Label of a Node whose pool is gone, with the time from which it is drained, in seconds since 1970.
 pub const NODE_LABEL_DRAIN_FROM: &str = "node-restriction.kubernetes.io/seedbed-drain-from";
 /// Label of a Node that Seedbed has cordoned. If somebody else has cordoned a Node, it stays so.

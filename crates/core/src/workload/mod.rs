@@ -16,6 +16,7 @@ pub mod difference;
 pub mod drain_rules;
 mod kube_proxy;
 mod kubeadm_config;
+mod label_policy;
 #[doc(hidden)]
 pub mod node_marks;
 #[doc(hidden)]
@@ -33,6 +34,8 @@ pub use kube_proxy::kube_proxy_configuration;
 pub(crate) use kube_proxy::kube_proxy_daemon_set;
 #[doc(hidden)]
 pub use kube_proxy::{keep_running_pods, running_config};
+#[doc(hidden)]
+pub use label_policy::node_label_policy;
 pub use node_marks::{NodeChange, NodeMarks, Origin, annotated_socket, mark_revisions, node_marks};
 #[doc(hidden)]
 pub use node_view::is_leaving;
