@@ -143,7 +143,7 @@ impl Reconciled for NodePool {
         permit: &mut Permit,
         context: &ObjectContext<'_, Self::Memory>,
     ) -> Result<Duration, Error> {
-        node_pool::reconcile(object, permit, context).await
+        Box::pin(node_pool::reconcile(object, permit, context)).await
     }
 }
 

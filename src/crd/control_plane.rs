@@ -243,6 +243,14 @@ impl ControlPlaneSpec {
         self.rollout.as_ref()?.reboot.as_ref()
     }
 
+    /// `rollout.onDrainTimeout`, or its default.
+    pub fn on_drain_timeout(&self) -> super::OnDrainTimeout {
+        self.rollout
+            .as_ref()
+            .and_then(|rollout| rollout.on_drain_timeout)
+            .unwrap_or_default()
+    }
+
     /// Whether etcd runs on the control plane's own machines.
     pub fn has_stacked_etcd(&self) -> bool {
         let etcd = self.etcd.as_ref();

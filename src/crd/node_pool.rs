@@ -141,6 +141,14 @@ impl NodePoolSpec {
         self.rollout.as_ref()?.reboot.as_ref()
     }
 
+    /// `rollout.onDrainTimeout`, or its default.
+    pub fn on_drain_timeout(&self) -> super::OnDrainTimeout {
+        self.rollout
+            .as_ref()
+            .and_then(|rollout| rollout.on_drain_timeout)
+            .unwrap_or_default()
+    }
+
     /// Whether an agent runs on its machines.
     pub fn has_agent(&self) -> bool {
         self.agent.as_ref().and_then(|agent| agent.enabled) == Some(true)

@@ -33,6 +33,10 @@ pub struct Rollout {
     /// has no Nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain: Option<RolloutDrain>,
+    /// What a drain does when a PodDisruptionBudget outlasts its timeout. Delete: the pods are deleted anyway. Wait: they stay,
+    /// and the object is `Stalled` until the budget lets them go. Default Delete.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub on_drain_timeout: Option<OnDrainTimeout>,
     /// How to handle files that were edited on a machine. Report: they stay, `status.machines` names them, and one for
     /// which something would have to restart holds every rollout InPlace. Overwrite: with strategy InPlace, Seedbed's files come
     /// back like any other change, each at most once a day. Default Report.
@@ -95,6 +99,17 @@ pub enum RolloutStrategy {
     InPlace,
     /// One machine after another is released, to be reimaged.
     Reprovision,
+}
+
+/// What a drain does when a PodDisruptionBudget outlasts its timeout.
+#[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(transform = super::schema::values)]
+pub enum OnDrainTimeout {
+    /// The pods are deleted anyway.
+    #[default]
+    Delete,
+    /// The pods stay until the budget lets them go.
+    Wait,
 }
 
 /// Who lets a plan begin.

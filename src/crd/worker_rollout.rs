@@ -35,6 +35,10 @@ pub struct WorkerRollout {
     /// Always: also before new settings and patch versions. Workers that are reimaged are always drained. Default Minor.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain: Option<RolloutDrain>,
+    /// What a drain does when a PodDisruptionBudget outlasts its timeout. Delete: the pods are deleted anyway. Wait: they stay,
+    /// and the object is `Stalled` until the budget lets them go. Default Delete.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub on_drain_timeout: Option<super::OnDrainTimeout>,
     /// How to handle files that were edited on a worker. Report: they stay, `status.machines` names them, and rollouts
     /// InPlace leave out a worker with another file for its kubelet. Overwrite: with strategy InPlace, Seedbed's files come back
     /// like any other change, each at most once a day. Default Report.

@@ -2,7 +2,6 @@
 //! records when a drain began, because a kubelet may change everything on its Node except some labels.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use jiff::Timestamp;
@@ -14,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::apply::CALLS_AT_ONCE;
 use super::client::{CALL_DEADLINE, patch_params};
-use super::drain_rules::{Phase, has_to_leave, phase, refused, waits_for};
+use super::drain_rules::{DrainLimit, Phase, has_to_leave, refused};
 use super::node_view::{is_control_plane_node, is_cordoned_by_us, is_leaving};
 use super::nodes::node;
 use super::pages::pages;
@@ -40,17 +39,18 @@ pub enum Drained {
 pub async fn drain(
     client: &Client,
     node: &Node,
-    timeout: Duration,
+    timeout: impl Into<DrainLimit>,
     started: Timestamp,
     now: Timestamp,
 ) -> Result<Drained, CallError> {
+    let limit = timeout.into();
     // Past the deadline, a Node goes even if it cannot be written.
-    if !is_leaving(node) && phase(started, timeout, now) != Phase::Over {
+    if !is_leaving(node) && limit.phase(started, now) != Phase::Over {
         let annotations = json!({names::ANNOTATION_DRAIN_STARTED: rfc3339(started)});
         let patch = json!({"metadata": {"uid": node.uid(), "annotations": annotations}});
         patch_node(client, node, patch).await?;
     }
-    match vacate(client, node, timeout, started, now).await? {
+    match vacate(client, node, limit, started, now).await? {
         Some(text) => Ok(Drained::Waiting(text)),
         None => remove(client, node).await,
     }
@@ -61,11 +61,12 @@ pub async fn drain(
 pub async fn vacate(
     client: &Client,
     node: &Node,
-    timeout: Duration,
+    timeout: impl Into<DrainLimit>,
     started: Timestamp,
     now: Timestamp,
 ) -> Result<Option<String>, CallError> {
-    let phase = phase(started, timeout, now);
+    let limit = timeout.into();
+    let phase = limit.phase(started, now);
     if phase == Phase::Over {
         // Ignore pods that are left, and errors when reading them.
         return Ok(None);
@@ -74,6 +75,7 @@ pub async fn vacate(
     let (pods, are_all) = pods_on(client, &node.name_any()).await?;
     let calls: Vec<_> = pods
         .iter()
+        .filter(|pod| !limit.gives_up_on(pod, started, now))
         .map(|pod| send_away(client, pod, phase))
         .collect();
     let sent = stream::iter(calls).buffer_unordered(CALLS_AT_ONCE);
@@ -81,7 +83,7 @@ pub async fn vacate(
     if !are_all {
         left.push("further pods".to_owned());
     }
-    Ok((!left.is_empty()).then(|| waits_for(left, started, timeout)))
+    Ok((!left.is_empty()).then(|| limit.waits_for(left, started, now)))
 }
 
 /// Cordons and deletes the Node of a released control-plane machine, and its pods with it. Succeeds if there is no such Node,
@@ -199,7 +201,18 @@ async fn send_away(client: &Client, pod: &Pod, phase: Phase) -> Result<String, C
         Err(error) if error.is_unreachable() => Err(error),
         Err(CallError::Api(error)) => Ok(match *error {
             // A PodDisruptionBudget allows no eviction now.
-            kube::Error::Api(status) if status.code == 429 => refused(&shown, &status.message),
+            kube::Error::Api(status) if status.code == 429 => {
+                // Only the cause has the budget's name.
+                let cause = status
+                    .details
+                    .iter()
+                    .flat_map(|details| &details.causes)
+                    .next();
+                refused(
+                    &shown,
+                    cause.map_or(&status.message, |cause| &cause.message),
+                )
+            }
             kube::Error::Api(status) if status.is_not_found() => format!("{shown} has just ended"),
             other => refused(&shown, &other.to_string()),
         }),
@@ -209,6 +222,8 @@ async fn send_away(client: &Client, pod: &Pod, phase: Phase) -> Result<String, C
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use std::convert::Infallible;
     use std::sync::{Arc, Mutex};
 

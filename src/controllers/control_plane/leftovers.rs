@@ -13,10 +13,11 @@ use crate::conditions::EventReason;
 use crate::controllers::error::Error;
 use crate::controllers::node_steps::until_deadline;
 use crate::crd::ControlPlane;
+use crate::crd::OnDrainTimeout;
 use crate::kube_ext::call::CallError;
 use crate::objects::names;
 use crate::workload;
-use crate::workload::drain_rules::counted_from;
+use crate::workload::drain_rules::{DrainLimit, counted_from};
 use crate::workload::{Drained, Labelled};
 
 /// How long to wait before looking again once nothing was left, unless another pool is deleted.
@@ -182,7 +183,15 @@ impl Sweep<'_> {
             Step::Rest(until) => Ok(Some(rests(until))),
             Step::Drain { since, timeout } => {
                 let since = counted_from(since, timeout, now, watched);
-                match workload::drain(client, &node, timeout, since, now).await? {
+                let waits = node.labels().contains_key(names::NODE_LABEL_DRAIN_WAITS);
+                let then = if waits {
+                    OnDrainTimeout::Wait
+                } else {
+                    OnDrainTimeout::Delete
+                };
+                match workload::drain(client, &node, DrainLimit { timeout, then }, since, now)
+                    .await?
+                {
                     Drained::Waiting(text) => Ok(Some(format!("is being drained: {text}"))),
                     Drained::Gone => {
                         let event = EventReason::NodeDeleted.event(format!(

@@ -13,6 +13,7 @@ use crate::conditions::{
 use crate::crd::{RolloutPhase, RolloutStatus, RolloutStrategy};
 use crate::machine::Accounts;
 use crate::rollout::{self, Attempts, workers};
+use crate::workload::drain_rules;
 
 /// An agent that is silent for this long is not just restarting, nor is its machine.
 const SILENCE: SignedDuration = SignedDuration::from_mins(10);
@@ -194,6 +195,15 @@ pub fn add(
     conditions.set(kind, true, reason, message);
     if kind == STALLED {
         // kstatus reports a failure only if nothing is in progress.
+        conditions.set(RECONCILING, false, Reason::Blocked, "");
+    }
+}
+
+/// Stalls the object if one of these `messages` is that of a drain which only a person can end.
+pub fn add_held_drain(conditions: &mut Conditions, mut messages: impl Iterator<Item = String>) {
+    let held = messages.find(|message| drain_rules::is_held(message));
+    if let Some(message) = held.filter(|_| conditions.state(STALLED) != Some(State::True)) {
+        conditions.set(STALLED, true, Reason::RolloutHeld, message);
         conditions.set(RECONCILING, false, Reason::Blocked, "");
     }
 }

@@ -278,7 +278,7 @@ async fn change_node(
     };
     let left = match how {
         Drain::Cordon => workload::cordon(client, node).await.map(|()| None)?,
-        Drain::Evict => workload::vacate(client, node, group.drain_timeout, since, now).await?,
+        Drain::Evict => workload::vacate(client, node, group.drain_limit, since, now).await?,
     };
     if left.is_some() || !matches!(step, Step::TakeOut { .. }) {
         return Ok(left);

@@ -11,11 +11,12 @@ use super::plan::{Facts, Published, joined_for, pool_of, revision_of};
 use crate::conditions::EventReason;
 use crate::controllers::context::Context;
 use crate::controllers::node_steps::until_deadline;
+use crate::crd::OnDrainTimeout;
 use crate::domain::{NodeName, Worker, rfc3339};
 use crate::kube_ext::events::EventSpec;
 use crate::objects::names;
 use crate::workload;
-use crate::workload::drain_rules::counted_from;
+use crate::workload::drain_rules::{DrainLimit, counted_from};
 use crate::workload::{Drained, NodeMarks, NodeView};
 
 /// The outcome for the pool's Nodes.
@@ -64,6 +65,10 @@ pub async fn reconcile_nodes(
     // This clock ignores changes of the wall clock. To a later process, its times are as good as wall time.
     let now = context.clock.steady();
     let timeout = facts.pool.drain_timeout;
+    let limit = DrainLimit {
+        timeout,
+        then: facts.observed.object.spec.on_drain_timeout(),
+    };
     let mut steps = Vec::new();
     for (name, node) in &members.leaving {
         let since = facts.drains_from(members, name, now);
@@ -76,7 +81,7 @@ pub async fn reconcile_nodes(
         outcome.leaving.insert((*name).to_owned(), text);
         let since = counted_from(since, timeout, now, watched);
         steps.push(async move {
-            let drained = workload::drain(client, node, timeout, since, now).await;
+            let drained = workload::drain(client, node, limit, since, now).await;
             (*name, drained)
         });
     }
@@ -196,6 +201,9 @@ pub fn marks_of(published: &Published<'_>, name: NodeName, node: &Node) -> NodeM
     // With these, the ControlPlane removes the Node once this pool is deleted.
     let timeout = facts.pool.drain_timeout.as_secs().to_string();
     labels.insert(names::NODE_LABEL_DRAIN_TIMEOUT.to_owned(), timeout);
+    if facts.observed.object.spec.on_drain_timeout() == OnDrainTimeout::Wait {
+        labels.insert(names::NODE_LABEL_DRAIN_WAITS.to_owned(), String::new());
+    }
     let uid = facts.workload.uid.clone();
     labels.insert(names::NODE_LABEL_CONTROL_PLANE.to_owned(), uid);
     // The Node keeps the revision that it joined with until its agent has found all files of a later one.

@@ -136,6 +136,14 @@ fn conditions(
         let before = (&status.conditions[..], status.observed_generation);
         rollout_status::add(&mut conditions, &rollout, before, now);
     }
+    if let Progress::Live(live) = progress {
+        let changing = status.rollout.iter().flat_map(|rollout| &rollout.machines);
+        let changing = changing.filter_map(|one| Some((&one.name, one.message.as_ref()?)));
+        let drains = changing
+            .chain(&live.leaving)
+            .map(|(name, text)| format!("{name}: {text}"));
+        rollout_status::add_held_drain(&mut conditions, drains);
+    }
     conditions.set_ready(&[MACHINE_CONFIGS_PUBLISHED, TOKENS_VALID, NODES_READY]);
     conditions
 }

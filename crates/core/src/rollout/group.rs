@@ -25,7 +25,7 @@ use crate::domain::{
 };
 use crate::machine::{Account, KubeletChange};
 use crate::versions::kubelet_version;
-use crate::workload::drain_rules::DRAIN_TIMEOUT;
+use crate::workload::drain_rules::{DRAIN_TIMEOUT, DrainLimit};
 
 /// The machines of one object, and what its spec says about changing them.
 pub struct MachineGroup<'a> {
@@ -37,7 +37,7 @@ pub struct MachineGroup<'a> {
     pub cluster: &'a str,
     pub rollout: &'a Rollout,
     pub agent: Option<&'a Agent>,
-    pub drain_timeout: Duration,
+    pub drain_limit: DrainLimit,
     /// The machines that serve, in the order of the inventory.
     pub machines: Vec<GroupMachine<'a>>,
     /// Why no machine may run what is published, if none may.
@@ -79,7 +79,7 @@ impl<'a> MachineGroup<'a> {
             cluster: &spec.name,
             rollout,
             agent: spec.agent.as_ref(),
-            drain_timeout: DRAIN_TIMEOUT,
+            drain_limit: DRAIN_TIMEOUT.into(),
             machines,
             fault: None,
             hosts: Hosts::of_control_plane(spec),
@@ -102,7 +102,7 @@ impl<'a> MachineGroup<'a> {
             cluster: &spec.name,
             rollout: &spec.rollout,
             agent: spec.agent.as_ref(),
-            drain_timeout: DRAIN_TIMEOUT,
+            drain_limit: DRAIN_TIMEOUT.into(),
             machines,
             fault: None,
             hosts: Hosts::of_etcd(&spec.certificates_dir),
@@ -121,10 +121,16 @@ impl<'a> MachineGroup<'a> {
             role: Role::Worker,
             namespace: &pool.namespace,
             name: &pool.name,
-            drain_timeout: pool.drain_timeout,
+            drain_limit: pool.drain_timeout.into(),
             hosts: Hosts::default(),
             ..Self::control_plane(&pool.cluster, &pool.rollout, pool.cluster.version, machines)
         }
+    }
+
+    /// The same with what its drains do at their timeout.
+    pub fn on_drain_timeout(mut self, then: crate::crd::OnDrainTimeout) -> Self {
+        self.drain_limit.then = then;
+        self
     }
 
     /// The machine of this name.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Pod;
 
+use crate::crd::OnDrainTimeout;
 use crate::domain::{rfc3339, untrusted};
 
 /// The default of `drain.timeout`.
@@ -13,6 +14,64 @@ pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(600);
 const STAYS: &str = "seedbed.dev/stays-on-drain";
 /// How long pods that are deleted at the deadline may take to end.
 const LAST_GRACE: SignedDuration = SignedDuration::from_secs(60);
+
+const REFUSED: &str = "may not be evicted";
+/// How the message of a drain begins that only a person can end.
+const HELD: &str =
+    "blocked by a PodDisruptionBudget (raise it, or set rollout.onDrainTimeout: Delete)";
+
+/// How long a drain lets budgets refuse evictions, and what it does then.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DrainLimit {
+    pub timeout: Duration,
+    pub then: OnDrainTimeout,
+}
+
+impl From<Duration> for DrainLimit {
+    fn from(timeout: Duration) -> Self {
+        Self {
+            timeout,
+            then: OnDrainTimeout::Delete,
+        }
+    }
+}
+
+impl DrainLimit {
+    /// The phase of a drain that began at `started`.
+    pub fn phase(self, started: Timestamp, now: Timestamp) -> Phase {
+        match self.then {
+            OnDrainTimeout::Delete => phase(started, self.timeout, now),
+            OnDrainTimeout::Wait => Phase::Evicting,
+        }
+    }
+
+    /// Whether a pod was told to end and has not, although both it and the drain have had their time. Its machine may be dead.
+    pub fn gives_up_on(self, pod: &Pod, started: Timestamp, now: Timestamp) -> bool {
+        let due = pod.metadata.deletion_timestamp.as_ref();
+        phase(started, self.timeout, now) == Phase::Over
+            && due.is_some_and(|due| now.duration_since(due.0) >= LAST_GRACE)
+    }
+
+    /// A message about what a drain waits for. `left` has the state of each pod.
+    pub fn waits_for(self, mut left: Vec<String>, started: Timestamp, now: Timestamp) -> String {
+        if self.then == OnDrainTimeout::Delete {
+            return waits_for(left, started, self.timeout);
+        }
+        left.sort();
+        let left = left.join(", ");
+        if left.contains(REFUSED) && phase(started, self.timeout, now) != Phase::Evicting {
+            return format!("{HELD}: {left}");
+        }
+        left
+    }
+}
+
+/// Whether a message has that of a drain which only a person can end.
+#[doc(hidden)]
+pub fn is_held(message: &str) -> bool {
+    message.contains(HELD)
+}
 
 /// The phase of a drain, by the clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,7 +118,7 @@ pub fn waits_for(mut left: Vec<String>, started: Timestamp, timeout: Duration) -
 
 /// A message that a pod may not be evicted now, with the reason of the API server, such as a PodDisruptionBudget.
 pub fn refused(pod: &str, why: &str) -> String {
-    format!("{pod} may not be evicted: {}", untrusted(why, 160))
+    format!("{pod} {REFUSED}: {}", untrusted(why, 160))
 }
 
 /// Whether a pod has to leave, as in `kubectl drain`. Static pods, pods of DaemonSets and pods that have ended stay.
@@ -112,6 +171,19 @@ mod tests {
         assert_eq!(phase(699), Phase::Evicting);
         assert_eq!(phase(700), Phase::Deleting);
         assert_eq!(phase(760), Phase::Over);
+    }
+
+    #[test]
+    fn a_drain_that_waits_for_budgets_does_not_wait_for_a_dead_machine() {
+        let at = |second| Timestamp::from_second(second).unwrap();
+        let limit = DrainLimit {
+            timeout: DRAIN_TIMEOUT,
+            then: OnDrainTimeout::Wait,
+        };
+        let ending = pod(json!({"metadata": {"deletionTimestamp": at(9000)}}));
+        assert!(!limit.gives_up_on(&pod(json!({})), at(0), at(9999)));
+        assert!(!limit.gives_up_on(&ending, at(0), at(9059)));
+        assert!(limit.gives_up_on(&ending, at(0), at(9060)));
     }
 
     /// The operator or the API server was down, or the pool was paused.

@@ -69,7 +69,9 @@ pub fn group<'a>(
     let machines = spec.machines.iter().map(machine).collect();
     let group =
         MachineGroup::control_plane(spec, &resolved.rollout, resolved.versions.wanted, machines);
-    group.with_hosts(object.spec.machine_config.as_ref(), object.spec.reboot())
+    group
+        .on_drain_timeout(object.spec.on_drain_timeout())
+        .with_hosts(object.spec.machine_config.as_ref(), object.spec.reboot())
 }
 
 /// The policy for the machines of a control plane. `marks` are those on their machine configs.

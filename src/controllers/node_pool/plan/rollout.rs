@@ -111,6 +111,7 @@ pub fn group<'a>(published: &Published<'a>) -> MachineGroup<'a> {
     });
     let spec = &published.facts.observed.object.spec;
     MachineGroup::node_pool(pool, machines.collect())
+        .on_drain_timeout(spec.on_drain_timeout())
         .with_hosts(spec.machine_config.as_ref(), spec.reboot())
 }
 

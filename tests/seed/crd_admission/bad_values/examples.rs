@@ -136,7 +136,7 @@ fn control_plane() -> Value {
         "paused": false,
         "profile": "Standard",
         "rollout": {
-            "strategy": "Reprovision", "approval": "Manual", "drain": "Minor", "driftPolicy": "Overwrite", "reboot": reboot(),
+            "strategy": "Reprovision", "approval": "Manual", "drain": "Minor", "driftPolicy": "Overwrite", "onDrainTimeout": "Wait", "reboot": reboot(),
             "windows": windows(),
         },
         "scheduler": component("kube-scheduler"),
@@ -158,7 +158,7 @@ fn etcd_cluster() -> Value {
         "patches": patches(),
         "paused": false,
         "rollout": {
-            "strategy": "InPlace", "approval": "Manual", "driftPolicy": "Overwrite", "reboot": reboot(), "windows": windows(),
+            "strategy": "InPlace", "approval": "Manual", "driftPolicy": "Overwrite", "onDrainTimeout": "Wait", "reboot": reboot(), "windows": windows(),
         },
     });
     json_patch::merge(&mut spec, &more);
@@ -182,7 +182,7 @@ fn node_pool() -> Value {
         "paused": false,
         "replicas": 1,
         "rollout": {
-            "approval": "Manual", "drain": "Minor", "driftPolicy": "Overwrite", "reboot": reboot(), "maxUnavailable": 1,
+            "approval": "Manual", "drain": "Minor", "driftPolicy": "Overwrite", "onDrainTimeout": "Wait", "reboot": reboot(), "maxUnavailable": 1,
             "strategy": "InPlace", "windows": windows(),
         },
         "serverTLSBootstrap": true,

@@ -44,6 +44,7 @@ pub fn rollout(checker: &mut Checker, spec: &NodePoolSpec) -> (Rollout, usize) {
         approval: given.approval,
         windows: given.windows,
         drain: given.drain,
+        on_drain_timeout: given.on_drain_timeout,
         drift_policy: given.drift_policy,
         reboot: given.reboot,
     };
