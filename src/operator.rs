@@ -48,6 +48,8 @@ pub async fn run(settings: Settings) -> Result<(), OperatorError> {
     if let Some(image) = own_image::from_environment() {
         own_image::set(image);
     }
+    crate::runtime::lease::OWN
+        .get_or_init(|| format!("{}/{}", settings.namespace, settings.lease_name));
     let timings = settings.lease_timings()?;
     let shutdown = shutdown::on_signal().map_err(OperatorError::Signals)?;
     let (clock, metrics, readiness) = (Clock::system(), Metrics::default(), Readiness::default());

@@ -65,6 +65,14 @@ pub struct ControlPlaneStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
     pub failing_pods: Vec<FailingPod>,
+    /// kube-proxy, the DaemonSets of the network plugin, CoreDNS, and an operator that runs in this cluster.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 10))]
+    pub components: Vec<ComponentStatus>,
+    /// Lease of the operator that writes this status, as `namespace/name`. While nobody renews it, the status is stale.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 320))]
+    pub operator_lease: Option<String>,
     /// Name of the EtcdCluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
@@ -104,6 +112,26 @@ impl AsRef<[Condition]> for ControlPlaneStatus {
     fn as_ref(&self) -> &[Condition] {
         &self.conditions
     }
+}
+
+/// A DaemonSet or Deployment that the whole cluster depends on.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ComponentStatus {
+    /// Its namespace.
+    #[schemars(length(max = 253))]
+    pub namespace: String,
+    /// Its name.
+    #[schemars(length(max = 253))]
+    pub name: String,
+    /// How many of its pods are ready.
+    pub ready: i32,
+    /// How many it should have.
+    pub desired: i32,
+    /// The Node that has all of CoreDNS's pods, although another one could take some.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253))]
+    pub only_node: Option<String>,
 }
 
 /// A pod of the workload cluster that crashes or cannot start.

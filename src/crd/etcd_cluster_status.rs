@@ -18,6 +18,11 @@ pub struct EtcdClusterStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "super::schema::conditions")]
     pub conditions: Vec<Condition>,
+    /// Lease of the operator that writes this status, as `namespace/name`. While nobody renews it, the status is stale.
+    /// Only without a ControlPlane as its owner.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 320))]
+    pub operator_lease: Option<String>,
     /// etcd's cluster ID, hexadecimal. Set once a member has answered.
     #[serde(default, rename = "clusterID", skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]

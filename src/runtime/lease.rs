@@ -41,6 +41,9 @@ pub enum LeaseError {
     TaskDied(#[source] tokio::task::JoinError),
 }
 
+/// The Lease of this operator, as `namespace/name`. Statuses name it, so that readers can tell whether an operator runs.
+pub(crate) static OWN: std::sync::OnceLock<String> = std::sync::OnceLock::new();
+
 /// Whether this process leads now. Clones share the answer.
 #[derive(Clone, Debug)]
 pub struct Leadership {

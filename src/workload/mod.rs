@@ -12,7 +12,7 @@
 //! Before static pods restart with other images, kubelets pull these (`prepull`). Between two machines, every API server has to
 //! accept writes (`writes`), and a controller manager and a scheduler have to lead (`leaders`).
 //!
-//! `addon_client` applies the manifests of users, and `failing` finds system pods that do not run.
+//! `addon_client` applies the manifests of users, `system_pods` finds those that do not run, and `dns` whether CoreDNS is spread.
 //!
 //! This module never deletes an object that kubeadm would make, not even those of an addon that was disabled later. Nor does
 //! kubeadm. The operator never makes Secret `kubeadm-certs`, because machines get their keys by machine config, but a person
@@ -24,13 +24,14 @@
 mod addon_client;
 mod apply;
 pub mod client;
+mod dns;
 mod drain;
-mod failing;
 mod leaders;
 mod nodes;
 pub mod pages;
 mod prepull;
 mod requests;
+mod system_pods;
 #[cfg(test)]
 mod tests;
 mod tokens;
@@ -43,10 +44,10 @@ pub use apply::{Applied, ApplyProblem, apply, refused_workload};
 pub use client::{
     ClientError, Readiness, ask, connect, connect_to, listens, readyz, served_version,
 };
+pub(crate) use dns::CrowdedDns;
 #[cfg(test)]
 pub use drain::pods_on;
 pub use drain::{Drained, cordon, drain, note, remove_node, undo_drain, vacate};
-pub(crate) use failing::{core_dns, failing_pods, failure};
 pub use leaders::lease_version;
 pub(crate) use leaders::virtual_ip;
 pub use nodes::{
@@ -60,6 +61,7 @@ pub use requests::{
 };
 #[doc(inline)]
 pub use seedbed_core::workload::*;
+pub(crate) use system_pods::{SystemPods, core_dns, failure, system_pods};
 #[cfg(test)]
 pub use tokens::labelled;
 pub use tokens::{Labelled, labelled_tokens, put_token, revoke_token, tokens};

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::controllers::machine_secrets::plan::Revisions;
-use crate::crd::{AddonStatus, ControlPlane as ControlPlaneObject, FailingPod, VirtualIpStatus};
+use crate::crd::{AddonStatus, ControlPlane as ControlPlaneObject, VirtualIpStatus};
 use crate::domain::{KubeVersion, Machine, NodeName};
 use crate::machine::KnownRevisions;
 use crate::objects::names;
 use crate::rollout::MachineAnswers;
 use crate::rollout::group::{ApiServerState, GroupMachine, NodeState, Role};
-use crate::workload::{NodeView, Readiness};
+use crate::workload::{NodeView, Readiness, SystemPods};
 
 /// What the machines have answered, and what they should run.
 #[derive(Debug, Default)]
@@ -47,8 +47,8 @@ pub struct Live {
     pub virtual_ip: Option<VirtualIpStatus>,
     /// The row of each addon.
     pub addons: Vec<AddonStatus>,
-    /// System pods that crash or cannot start.
-    pub failing_pods: Vec<FailingPod>,
+    /// What applications depend on.
+    pub system: SystemPods,
     /// The operator runs in this cluster.
     pub is_self_hosted: bool,
     /// What went wrong in the workload cluster, for people.

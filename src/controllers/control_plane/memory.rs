@@ -19,7 +19,7 @@ use crate::controllers::unchanged::Unchanged;
 use crate::crd::{Arg, PublishedVersions};
 use crate::domain::{HostPort, KubeVersion, NodeName};
 use crate::pki::KeyPair;
-use crate::workload::{AddonWrite, Resume};
+use crate::workload::{AddonWrite, Resume, SystemPods};
 
 #[derive(Default)]
 pub struct Memory {
@@ -44,8 +44,10 @@ pub struct Memory {
     pub leases: [Expiring<String>; 2],
     /// By the name of the addon.
     pub addons: Expiring<BTreeMap<String, AddonAttempt>>,
-    /// Set when no system pod was failing.
-    pub pods_ran: Expiring<()>,
+    /// Set when all system pods were in order.
+    pub system: Expiring<SystemPods>,
+    /// How often in a row a pod of CoreDNS was evicted to spread them.
+    pub dns_evictions: Expiring<u32>,
     /// The copies of its keys.
     pub kept: kept::Memory,
     pub status: StatusChange,

@@ -26,6 +26,7 @@ mod published;
 mod published_spec;
 mod requeue;
 mod status;
+mod system_pods;
 mod uncordon;
 mod up_to_date;
 

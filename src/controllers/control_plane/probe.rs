@@ -14,11 +14,11 @@ use super::live::{Live, ready};
 use super::memory::{Context, InOrder, RenderedObjects, Trust};
 use super::published::Published;
 use super::uncordon::uncordon;
-use super::{leaders, leftovers};
+use super::{leaders, leftovers, system_pods};
 use crate::conditions::{EventReason, READY, is_true};
 use crate::controllers::error::{Error, Stop};
 use crate::controllers::{kubelet_signer, self_hosted};
-use crate::crd::{ControlPlane as ControlPlaneObject, FailingPod};
+use crate::crd::ControlPlane as ControlPlaneObject;
 use crate::domain::{CaKeyPlacement, ControlPlane, KubeVersion, Machine, NodeName};
 use crate::kube_ext::call::CallError;
 use crate::kube_ext::events::EventSpec;
@@ -32,8 +32,6 @@ use crate::workload::{Applied, Drained, NodeMarks, NodeView, Origin, Readiness, 
 const OBJECTS_PERIOD: Duration = Duration::from_secs(270);
 /// How long to keep the continue tokens of lists: API servers expire them after some minutes.
 const LIST_PERIOD: Duration = Duration::from_secs(300);
-/// How long to trust that system pods run, while all Nodes are Ready.
-const PODS_PERIOD: Duration = Duration::from_secs(60);
 
 impl Live {
     /// A client for the first API server that is ready.
@@ -134,21 +132,6 @@ pub async fn probe(
     Ok(live)
 }
 
-/// System pods that crash or cannot start. None if they cannot be read, since nothing depends on this.
-async fn failing_pods(client: &Client, live: &Live, context: &Context<'_>) -> Vec<FailingPod> {
-    let (ran, now) = (&context.memory.pods_ran, context.clock.monotonic());
-    if live.nodes.iter().all(|node| node.ready) && ran.get(now, PODS_PERIOD).is_some() {
-        return Vec::new();
-    }
-    let failing = workload::failing_pods(client).await.unwrap_or_default();
-    if failing.is_empty() {
-        ran.put(Arc::new(()), now);
-    } else {
-        ran.forget();
-    }
-    failing
-}
-
 /// Readiness of an API server, a client for it, and its version. Without readiness, nothing listens: the machine has probably
 /// not booted.
 type Answer = (Option<Readiness>, Option<Client>, Option<KubeVersion>);
@@ -228,7 +211,7 @@ async fn bring_in_place(
         let signing = inputs.1.clone();
         let desired = || workload::desired_objects_signed_by(control_plane, &trust.ca_pem, signing);
         let objects = match context.load.compute(object, desired).await {
-            Ok(objects) => objects,
+            Ok(objects) => [objects, workload::node_label_policy().into()].concat(),
             Err(error) => return live.problems.push(error.to_string()),
         };
         let hash = fingerprint(&objects);
@@ -263,7 +246,10 @@ async fn bring_in_place(
         }
     }
     live.objects_in_place = marked && objects_in_place;
-    live.failing_pods = failing_pods(client, live, context).await;
+    live.system = Box::pin(system_pods::look_after(
+        object, found, client, live, context,
+    ))
+    .await;
 }
 
 /// Applies kubeadm's objects, unless they were in place a short time ago. Returns whether they are. `hash` is their

@@ -73,7 +73,7 @@ fn by_progress(facts: &Facts<'_>, status: &ControlPlaneStatus, stable_for: Durat
     let is_calm = stable_for >= CALM && is_true(&status.conditions, UP_TO_DATE);
     match (phase, next.and_then(|next| next.closed.as_ref())) {
         (Some(RolloutPhase::Rolling), _) => pause(Duration::from_secs(2), stable_for),
-        _ if live.addons.iter().any(|row| row.message.is_some()) => {
+        _ if live.addons.iter().any(|row| row.message.is_some()) || live.system.is_starting() => {
             pause(Duration::from_secs(2), stable_for).min(SETTLED)
         }
         (Some(RolloutPhase::AwaitingWindow), Some(closed)) => SETTLED.min(closed.lasts(facts.now)),

@@ -83,6 +83,7 @@ pub fn status(facts: &Facts<'_>) -> (ControlPlaneStatus, Vec<EventSpec>) {
         observed_generation: generation,
         conditions: conditions.merged(&stored.conditions, generation, facts.now),
         backup,
+        operator_lease: crate::runtime::lease::OWN.get().cloned(),
         ..stored
     };
     status.selector = Some(names::machine_config_selector(&facts.object.name_any()));
@@ -173,7 +174,8 @@ fn of_the_machines(
     });
     status.machines = serving.chain(spare).collect();
     status.addons.clone_from(&live.addons);
-    status.failing_pods.clone_from(&live.failing_pods);
+    status.failing_pods.clone_from(&live.system.failing_pods);
+    status.components.clone_from(&live.system.components);
     status.virtual_ip.clone_from(&live.virtual_ip);
     status.self_hosted = live.is_self_hosted.then_some(true);
     if let Some(next) = &probed.rollout {
@@ -238,9 +240,14 @@ fn conditions(facts: &Facts<'_>, stored: &ControlPlaneStatus) -> Conditions {
     if let Some(rollout) = rollout(facts.progress, stored) {
         let before = (&stored.conditions[..], facts.object.metadata.generation);
         rollout_status::add(&mut conditions, &rollout, before, facts.now);
+        rollout_status::add_held_drain(
+            &mut conditions,
+            rollout.message.map(str::to_owned).into_iter(),
+        );
     }
     match facts.progress {
         Progress::Probed(.., probed) => {
+            rollout_status::add_held_drain(&mut conditions, probed.live.leaving.iter().cloned());
             addon_rows::set_conditions(&mut conditions, &probed.live.addons)
         }
         _ => addon_rows::set_conditions(&mut conditions, &addon_rows::stored_rows(facts.object)),

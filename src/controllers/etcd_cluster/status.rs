@@ -107,6 +107,7 @@ pub fn status(
         adopted,
         backup: stored.backup.clone(),
         kept: stored.kept.clone(),
+        operator_lease: machines.and(crate::runtime::lease::OWN.get()).cloned(),
         ledger: Some(plan.ledger.clone()),
         pending_operation: match membership {
             Some(membership) => membership.pending.clone(),

@@ -76,6 +76,8 @@ events! {
     /// Objects that kubeadm creates in a new cluster, such as kube-proxy, were changed or deleted. The operator has restored
     /// them. The note names the objects, and the fields that turn addons off.
     ObjectsRestored = Normal "Restoring" on "ControlPlane"
+    /// All pods of CoreDNS ran on one Node. The operator has evicted one, so that DNS outlives that machine.
+    DnsSpread = Normal "Restoring" on "ControlPlane"
     /// The spec of an EtcdCluster that a ControlPlane owns was edited. The operator changed it back.
     FollowsControlPlane = Normal "Restoring" on "EtcdCluster"
     /// The operator starts or has finished a change of etcd members.

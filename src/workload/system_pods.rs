@@ -1,16 +1,17 @@
-//! Finds pods that the whole cluster depends on, and that crash or cannot start.
+//! The pods that the whole cluster depends on: how many are ready, and which crash or cannot start.
 
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use kube::api::ListParams;
 use kube::core::Selector;
 use kube::{Api, Client};
 
 use super::client::CALL_DEADLINE;
+use super::dns::CrowdedDns;
 use super::pages::pages;
 use crate::bounds::Bound;
-use crate::crd::FailingPod;
+use crate::crd::{ComponentStatus, FailingPod};
 use crate::domain::{NodeName, untrusted};
 use crate::kube_ext::call::{CallError, within};
 use crate::kube_ext::read::{Foreign, get_opt};
@@ -21,28 +22,64 @@ impl Foreign for Deployment {}
 /// As in `status.failingPods`.
 const MOST: usize = 8;
 
-/// One failing pod each of kube-proxy, the DaemonSets of the network plugin, and CoreDNS, causes before their effects. Pods are
-/// only read where their owner lacks some: a large cluster has thousands.
-pub(crate) async fn failing_pods(client: &Client) -> Result<Vec<FailingPod>, CallError> {
-    let (sets, all) = (Api::all(client.clone()), ListParams::default());
-    let (mut owners, _) = pages(&sets, &all, MOST - 1, Bound::KeptBytes, lacks_pods).await?;
-    owners.sort_by_key(|(_, selector)| selector != "k8s-app=kube-proxy");
-    let dns = core_dns(client).await?;
-    let dns = dns.filter(|dns| {
-        dns.status
-            .iter()
-            .any(|it| it.unavailable_replicas > Some(0))
-    });
-    let dns = dns.and_then(|dns| labels(dns.spec.selector));
-    owners.extend(dns.map(|selector| ("kube-system".to_owned(), selector)));
-    let mut failing = Vec::new();
-    for (namespace, selector) in owners {
-        let pods = Api::namespaced(client.clone(), &namespace);
-        let which = ListParams::default().labels(&selector);
-        let judge = |pod: Pod| failure(&pod);
-        failing.extend(pages(&pods, &which, 1, Bound::KeptBytes, judge).await?.0);
+#[derive(Clone, Debug, Default)]
+pub struct SystemPods {
+    pub components: Vec<ComponentStatus>,
+    /// One for each component at most.
+    pub failing_pods: Vec<FailingPod>,
+}
+
+impl SystemPods {
+    pub(crate) fn are_ready(&self) -> bool {
+        self.components.iter().all(|one| one.ready >= one.desired)
     }
-    Ok(failing)
+
+    /// Whether pods are missing or about to move, and none is known to fail.
+    pub(crate) fn is_starting(&self) -> bool {
+        let is_crowded = self.components.iter().any(|one| one.only_node.is_some());
+        self.failing_pods.is_empty() && (is_crowded || !self.are_ready())
+    }
+}
+
+/// A component, and the selector of its pods.
+type Owner = (ComponentStatus, String);
+
+/// kube-proxy, the DaemonSets of the network plugin, CoreDNS, and the Deployment of the `operator`, causes before their effects.
+/// The pods of a DaemonSet are only read if it lacks some: a large cluster has thousands.
+pub(crate) async fn system_pods(
+    client: &Client,
+    operator: Option<(&str, &str)>,
+) -> Result<(SystemPods, Option<CrowdedDns>), CallError> {
+    let (sets, all) = (Api::all(client.clone()), ListParams::default());
+    let (mut owners, _) = pages(&sets, &all, MOST - 2, Bound::KeptBytes, of_network).await?;
+    owners.sort_by_key(|(component, _)| component.name != "kube-proxy");
+    let mut crowded = None;
+    if let Some((mut dns, selector)) = core_dns(client).await?.and_then(of_deployment) {
+        crowded = CrowdedDns::find(client).await?;
+        dns.only_node = crowded.as_ref().map(|crowded| crowded.node.clone());
+        owners.push((dns, selector));
+    }
+    if let Some((namespace, name)) = operator {
+        let deployments = Api::namespaced(client.clone(), namespace);
+        owners.extend(
+            within(CALL_DEADLINE, get_opt(&deployments, name))
+                .await?
+                .and_then(of_deployment),
+        );
+    }
+    let mut found = SystemPods::default();
+    for (component, selector) in owners {
+        if component.ready < component.desired {
+            let pods = Api::namespaced(client.clone(), &component.namespace);
+            let which = ListParams::default().labels(&selector);
+            let judge = |pod: Pod| failure(&pod);
+            found
+                .failing_pods
+                .extend(pages(&pods, &which, 1, Bound::KeptBytes, judge).await?.0);
+        }
+        found.components.push(component);
+    }
+    Ok((found, crowded))
 }
 
 /// The Deployment of CoreDNS, if there is one.
@@ -51,27 +88,50 @@ pub(crate) async fn core_dns(client: &Client) -> Result<Option<Deployment>, Call
     within(CALL_DEADLINE, get_opt(&deployments, "coredns")).await
 }
 
-/// Namespace and selector of a DaemonSet that is part of the Nodes' network, and has unavailable pods.
-fn lacks_pods(set: DaemonSet) -> Option<(String, String)> {
-    let spec = set.spec;
-    let pod = spec.template.spec?;
-    let is_network = pod.host_network == Some(true)
-        && pod.priority_class_name.as_deref() == Some("system-node-critical");
-    if !is_network || set.status?.number_unavailable? == 0 {
+/// `None`: it is not part of the Nodes' network.
+fn of_network(set: DaemonSet) -> Option<Owner> {
+    let (pod, status) = set.spec.template.spec.zip(set.status)?;
+    if pod.host_network != Some(true)
+        || pod.priority_class_name.as_deref() != Some("system-node-critical")
+    {
         return None;
     }
-    Some((
-        name(set.metadata.namespace.as_deref()?)?,
-        labels(spec.selector)?,
-    ))
+    owner(
+        &set.metadata,
+        set.spec.selector,
+        status.number_ready,
+        status.desired_number_scheduled,
+    )
 }
 
-fn labels(selector: LabelSelector) -> Option<String> {
-    Some(Selector::try_from(selector).ok()?.to_string())
+fn of_deployment(deployment: Deployment) -> Option<Owner> {
+    let (ready, spec) = (deployment.status?.ready_replicas, deployment.spec);
+    owner(
+        &deployment.metadata,
+        spec.selector,
+        ready.unwrap_or(0),
+        spec.replicas.unwrap_or(1),
+    )
+}
+
+fn owner(
+    metadata: &ObjectMeta,
+    selector: LabelSelector,
+    ready: i32,
+    desired: i32,
+) -> Option<Owner> {
+    let component = ComponentStatus {
+        namespace: name(metadata.namespace.as_deref()?)?,
+        name: name(metadata.name.as_deref()?)?,
+        ready,
+        desired,
+        only_node: None,
+    };
+    Some((component, Selector::try_from(selector).ok()?.to_string()))
 }
 
 /// Names end up in URLs, and in commands that people paste into a shell.
-fn name(text: &str) -> Option<String> {
+pub(super) fn name(text: &str) -> Option<String> {
     Some(text.parse::<NodeName>().ok()?.to_string())
 }
 
