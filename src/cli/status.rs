@@ -3,6 +3,8 @@
 //! This file reads objects, `crate::report` decides what they mean, and `overview` adds rollouts, backups and workers.
 //! `render` and `table` lay that out for terminals, and the dashboard for browsers.
 
+mod concerns;
+mod operator;
 pub(super) mod overview;
 pub(super) mod render;
 mod table;
@@ -20,6 +22,7 @@ use kube::core::PartialObjectMeta;
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
+use self::operator::{Operator, lease_of};
 use self::overview::{Cluster, Fleet};
 use super::args::SiteArgs;
 use super::explain::Explained;
@@ -41,12 +44,12 @@ pub use render::{headline, render};
 
 /// Show the state of control planes, what happens next and what you have to do.
 ///
-/// With NAME, prints a tree of the control plane, its etcd members, machines and Secrets, with details of everything
-/// unusual. Without NAME, lists the fleet: on a terminal as a table, with those that need you on top, and otherwise as one
+/// With NAME, prints a tree of the control plane, its etcd, machines, workers, DNS and network, with details of
+/// everything unusual. Without NAME, lists the fleet: on a terminal as a table, with those that need you on top, and otherwise as one
 /// line per control plane.
 ///
 /// Exit code: 0 when everything is ready; 1 while Seedbed is working or waits for machines; 2 when you have to act (a
-/// wrong spec, a rollout that has failed or waits for you, paused, etcd has lost quorum), when there is no control
+/// wrong spec, a rollout that has failed or waits for you, paused, etcd has lost quorum, no operator runs), when there is no control
 /// plane, or when it cannot be read. A plan that no change of the spec has asked for does not count.
 #[derive(Args)]
 pub(super) struct Status {
@@ -172,7 +175,7 @@ fn listed(fleet: &Fleet, namespace: Option<&str>) -> Answer {
         text = table::table(&overviews);
     } else {
         for cluster in &fleet.clusters {
-            text.push(&(headline(&cluster.view) + "\n"));
+            text.push(&(cluster.overview().headline() + "\n"));
         }
     }
     for error in &fleet.unreadable {
@@ -205,20 +208,13 @@ async fn named(reader: &Reader, name: &str, namespace: &str) -> Result<Answer, B
         },
     };
     cluster.view.secrets = reader.secrets(&cluster.view.control_plane, namespace).await;
-    let (overview, whole) = (cluster.overview(), render(&cluster.view));
-    let state = format!("{} is {}.", cluster.view.name(), overview.report.summary.is);
+    let overview = cluster.overview();
+    let whole = overview.render();
+    let state = whole.find(". ").into_iter().chain(whole.find(".\n")).min();
+    let (state, rest) = whole.split_at(state.map_or(0, |end| end + 1));
     let mut text = Text::default();
-    text.push_toned(overview.health, &state);
-    text.push(whole.strip_prefix(&state).unwrap_or(&whole));
-    let pools = overview.node_pools.iter().flatten();
-    for pool in pools.filter(|pool| pool.health.needs_a_person()) {
-        let (name, state) = (&pool.name, &pool.summary.is);
-        let line = format!(
-            "NodePool {name} needs attention ({state}); see seedbed status {name} -n {namespace}\n"
-        );
-        text.push("\n");
-        text.push_headed(pool.health, &line);
-    }
+    text.push_toned(overview.health, state);
+    text.push(rest);
     Ok(Answer {
         text,
         code: overview.exit_code,
@@ -233,32 +229,51 @@ async fn of_another_kind(
     name: &str,
     namespace: &str,
 ) -> Result<Option<Answer>, Box<dyn Error>> {
-    let (explained, plan, conditions) = match seed::find::<NodePool>(client, namespace, name)
-        .await?
+    let (mut explained, plan, conditions, lease) =
+        match seed::find::<NodePool>(client, namespace, name).await? {
+            Some(pool) => {
+                let conditions = pool.status.as_ref().map(|status| status.conditions.clone());
+                (
+                    Explained::node_pool(&pool),
+                    plan::View::from(&*pool),
+                    conditions,
+                    seed::find(client, namespace, &pool.spec.control_plane_ref.name)
+                        .await
+                        .ok()
+                        .flatten()
+                        .and_then(|it| lease_of(&it)),
+                )
+            }
+            None => {
+                let found = seed::find::<EtcdCluster>(client, namespace, name).await?;
+                let Some(etcd) =
+                    found.filter(|found| owner::controller_of(&found.metadata).is_none())
+                else {
+                    return Ok(None);
+                };
+                let conditions = etcd.status.as_ref().map(|status| status.conditions.clone());
+                (
+                    Explained::etcd_cluster(&etcd, None),
+                    plan::View::from(&*etcd),
+                    conditions,
+                    etcd.status
+                        .as_ref()
+                        .and_then(|status| status.operator_lease.clone()),
+                )
+            }
+        };
+    let operator = Operator::of(client, lease.as_deref()).await;
+    let mut text = Text::default();
+    if let Some(doubt) = explained
+        .summary
+        .as_ref()
+        .and_then(|it| operator.doubt(it, Clock::system().now()))
     {
-        Some(pool) => {
-            let conditions = pool.status.as_ref().map(|status| status.conditions.clone());
-            (
-                Explained::node_pool(&pool),
-                plan::View::from(&*pool),
-                conditions,
-            )
-        }
-        None => {
-            let found = seed::find::<EtcdCluster>(client, namespace, name).await?;
-            let Some(etcd) = found.filter(|found| owner::controller_of(&found.metadata).is_none())
-            else {
-                return Ok(None);
-            };
-            let conditions = etcd.status.as_ref().map(|status| status.conditions.clone());
-            (
-                Explained::etcd_cluster(&etcd, None),
-                plan::View::from(&*etcd),
-                conditions,
-            )
-        }
-    };
-    let (code, mut text) = (explained.outcome.exit_code(), Text::default());
+        text.push_toned(Tone::Critical, &format!("This is {}.\n", doubt.is));
+        (explained.summary, explained.outcome) = (Some(doubt), Outcome::ActionNeeded);
+    }
+    explained.data["operator"] = json!(operator);
+    let code = explained.outcome.exit_code();
     let (head, details) = explained.text.split_once('\n').unwrap_or_default();
     text.push_toned(Tone::of_exit_code(code), &format!("{head}."));
     if let Some(Verdict { next, act, .. }) = &explained.summary {
@@ -316,7 +331,13 @@ impl Reader {
             }
         };
         let mut pools = self.pools(Some(namespace)).await;
-        Ok(Some(self.cluster(control_plane, etcd, &mut pools)))
+        let operator = Operator::of(&self.client, lease_of(&control_plane).as_deref()).await;
+        Ok(Some(self.cluster(
+            control_plane,
+            etcd,
+            &mut pools,
+            operator,
+        )))
     }
 
     /// What to say about a ControlPlane that does not exist. Who may not list Secrets learns nothing of copies.
@@ -399,6 +420,7 @@ impl Reader {
         };
         let etcd: BTreeMap<_, _> = etcd.items.into_iter().map(named).collect();
         let (mut fleet, mut pools) = (Fleet::default(), pools);
+        let mut operators = BTreeMap::new();
         for found in control_planes.items {
             let control_plane = match parsed(found) {
                 Ok(control_plane) => control_plane,
@@ -414,7 +436,19 @@ impl Reader {
                 let key = (control_plane.namespace(), name.to_owned());
                 etcd.get(&key).cloned()
             });
-            let cluster = self.cluster(control_plane, etcd.transpose(), &mut pools);
+            let lease = lease_of(&control_plane);
+            if !operators.contains_key(&lease) {
+                operators.insert(
+                    lease.clone(),
+                    Operator::of(&self.client, lease.as_deref()).await,
+                );
+            }
+            let cluster = self.cluster(
+                control_plane,
+                etcd.transpose(),
+                &mut pools,
+                operators[&lease].clone(),
+            );
             fleet.clusters.push(cluster);
         }
         Ok(fleet)
@@ -438,9 +472,11 @@ impl Reader {
         control_plane: ControlPlane,
         etcd: Result<Option<EtcdCluster>, String>,
         pools: &mut Pools,
+        operator: Operator,
     ) -> Cluster {
         let key = (control_plane.namespace(), control_plane.name_any());
         Cluster {
+            operator,
             pools: match pools {
                 Ok(pools) => Ok(pools.remove(&key).unwrap_or_default()),
                 Err(why) => Err(why.clone()),

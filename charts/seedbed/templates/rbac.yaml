@@ -100,3 +100,31 @@ subjects:
   - kind: ServiceAccount
     name: {{ include "seedbed.serviceAccount" . }}
     namespace: {{ .Release.Namespace }}
+---
+{{- /* `seedbed status` reads the Lease to tell whether a status is stale. It has only the name of the leading pod. */}}
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: {{ include "seedbed.name" . }}-liveness
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "seedbed.labels" . | nindent 4 }}
+rules:
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    resourceNames: [{{ include "seedbed.name" . }}]
+    verbs: [get]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ include "seedbed.name" . }}-liveness
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "seedbed.labels" . | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: {{ include "seedbed.name" . }}-liveness
+subjects:
+  - {apiGroup: rbac.authorization.k8s.io, kind: Group, name: "system:authenticated"}

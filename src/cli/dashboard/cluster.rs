@@ -30,6 +30,7 @@ pub(super) fn page(frame: &Frame, one: &Overview<'_>) -> Markup {
             section.panel #etcd { (etcd(one)) }
             section.panel #certificates { h2 { "Certificates" small { "until they expire" } } (certificates(one)) }
             section.panel #backups { h2 { "Backups" } (backups(one.backups.as_ref(), one.cluster.view.now)) }
+            (services(one))
             (workers(one))
             section.panel.wide #decisions { h2 { "Recent decisions" } (decisions(one)) }
         }
@@ -252,6 +253,18 @@ fn backups(backups: Option<&Backups<'_>>, now: Timestamp) -> Markup {
             @if let Some(next) = next { dt { "Next" } dd { @if next > now { "in " (span(next, now)) } @else { "due" } } }
         }
         @if !condition.message.is_empty() { p { (capitalized(&condition.message)) } }
+    }
+}
+
+fn services(one: &Overview<'_>) -> Markup {
+    let services = one.services();
+    html! {
+        @if !services.is_empty() {
+            section.panel.wide #services {
+                h2 { "Services" }
+                dl { @for (tone, name, state) in services { dt { (badge(tone)) (name) } dd { (state) } } }
+            }
+        }
     }
 }
 

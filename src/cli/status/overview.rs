@@ -5,11 +5,14 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 use serde::Serialize;
 
+use super::concerns;
+use super::operator::Operator;
 use crate::cli::output::{Title, Tone};
 use crate::cli::plan::{self, Rollout};
 use crate::conditions::{Conditions, Reason, STALLED, true_reason};
 use crate::controllers::backups::set_condition;
-use crate::crd::{BackupStatus, ControlPlaneStatus, EtcdClusterStatus, NodePool};
+use crate::crd::{BackupStatus, ComponentStatus, ControlPlaneStatus, EtcdClusterStatus, NodePool};
+use crate::ops::operator::RELEASE;
 use crate::report::control_plane::{Report, View};
 use crate::report::{Outcome, Phase, Summary, node_pool};
 
@@ -18,6 +21,7 @@ pub struct Cluster {
     pub view: View,
     /// Its NodePools, or why they cannot be listed.
     pub pools: Result<Vec<NodePool>, String>,
+    pub operator: Operator,
 }
 
 /// The control planes of a namespace or of a seed.
@@ -52,8 +56,10 @@ pub struct Overview<'a> {
     pub exit_code: u8,
     #[serde(flatten)]
     pub report: Report<'a>,
-    /// What a person has to do about backups and workers.
+    /// What a person has to do about backups, DNS, the network and workers.
     pub concerns: Vec<String>,
+    pub operator: &'a Operator,
+    pub components: &'a [ComponentStatus],
     pub version: Option<&'a str>,
     pub desired_version: &'a str,
     pub desired_machines: i32,
@@ -164,22 +170,21 @@ impl Cluster {
 
     pub fn overview(&self) -> Overview<'_> {
         let (object, status) = (&self.view.control_plane, self.status());
-        let (report, backups) = (Report::of(&self.view), Backups::of(&self.view));
+        let (mut report, backups) = (Report::of(&self.view), Backups::of(&self.view));
+        let doubt = self.operator.doubt(&report.summary, self.view.now);
+        let urgency = if doubt.is_some() {
+            Some(Tone::Critical)
+        } else {
+            self.urgency(&report)
+        };
+        report.summary = doubt.unwrap_or(report.summary);
         let pools = self.pools.as_ref().ok();
         let pools: Option<Vec<Pool>> = pools.map(|pools| pools.iter().map(Pool::of).collect());
-        let of_backups = backups.iter().filter_map(Backups::problem);
-        let mut concerns: Vec<String> = of_backups
-            .map(|why| format!("check its backups: {why}"))
-            .collect();
-        let title = Title::of(object);
+        let mut concerns = concerns::of_control_plane(&self.view);
         let mut health = Tone::Healthy;
-        for pool in pools.iter().flatten() {
-            let (name, namespace) = (&pool.name, &title.namespace);
-            if pool.health.needs_a_person() {
-                concerns.push(format!(
-                    "check NodePool {name}: seedbed status {name} -n {namespace}"
-                ));
-            } else {
+        for (object, pool) in self.pools.iter().flatten().zip(pools.iter().flatten()) {
+            concerns.extend(concerns::of_pool(&self.view, object, pool));
+            if !pool.health.needs_a_person() {
                 health = health.min(pool.health);
             }
         }
@@ -187,14 +192,13 @@ impl Cluster {
         let expiry =
             status.and_then(|status| status.certificates.as_ref()?.earliest_expiry.as_ref());
         Overview {
-            title,
-            health: health.min(
-                self.urgency(&report)
-                    .unwrap_or(tone(&report.summary, has_advice)),
-            ),
+            title: Title::of(object),
+            health: health.min(urgency.unwrap_or(tone(&report.summary, has_advice))),
             exit_code: report.summary.exit_code(),
             report,
             concerns,
+            operator: &self.operator,
+            components: status.map_or(&[], |status| &status.components),
             version: status.and_then(|status| status.version.as_deref()),
             desired_version: &object.spec.version,
             desired_machines: object.spec.replicas,
@@ -240,6 +244,34 @@ impl Overview<'_> {
     pub fn actions(&self) -> impl Iterator<Item = &str> {
         let concerns = self.concerns.iter().map(String::as_str);
         advice(&self.report.summary).into_iter().chain(concerns)
+    }
+
+    /// DNS, the network and the operator, each with its tone and state.
+    pub fn services(&self) -> Vec<(Tone, &'static str, String)> {
+        let service = |one: &ComponentStatus| {
+            let (name, ready, desired) = (&one.name, one.ready, one.desired);
+            let tone = match ready {
+                0 => Tone::Critical,
+                _ if ready < desired || one.only_node.is_some() => Tone::Warning,
+                _ => Tone::Healthy,
+            };
+            let place = one
+                .only_node
+                .as_ref()
+                .map_or_else(String::new, |node| format!(", all on {node}"));
+            let pods = format!("{ready} of {desired} pods ready{place}");
+            match &**name {
+                "coredns" => (tone, "DNS", pods),
+                RELEASE => (tone, "Operator", pods),
+                _ => (tone, "Network", format!("{name}, {pods}")),
+            }
+        };
+        let mut services: Vec<_> = self.components.iter().map(service).collect();
+        if let Operator::Stopped { .. } = self.operator {
+            services.retain(|(_, name, _)| *name != "Operator");
+            services.push((Tone::Critical, "Operator", "not running".to_owned()));
+        }
+        services
     }
 
     /// "ready" alone would not explain why it is on top.

@@ -4,14 +4,16 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 
-use super::overview::{Backups, advice, span};
+use super::concerns;
+use super::overview::{Backups, Overview, advice, span};
+use crate::cli::output::Tone;
 use crate::controllers::backups::in_words;
 use crate::crd::{MachineConfigFormat, MachineStatus, MemberStatus};
 use crate::domain::NodeName;
 use crate::objects::ledger::is_restored;
 use crate::objects::names;
 use crate::pki::secret_names;
-use crate::report::control_plane::{Report, View, expected_secrets, summary};
+use crate::report::control_plane::{Report, View, summary};
 use crate::report::etcd_cluster::Health;
 use crate::report::{Phase, Summary};
 
@@ -45,25 +47,72 @@ impl Item {
 
 /// The state, what happens next and what a person has to do, in one line.
 pub fn headline(view: &View) -> String {
-    let summary = summary(view);
-    let backups = Backups::of(view);
-    let fails = backups.as_ref().and_then(Backups::problem).is_some();
-    let act = match (advice(&summary), fails) {
-        (None, true) => "check its backups",
-        _ => &summary.act,
-    };
-    let Summary { is, next, .. } = &summary;
-    format!(
-        "{} is {is}. Next: {next}. Action needed: {act}.",
-        view.name()
-    )
+    line(view, &summary(view), &concerns::of_control_plane(view))
+}
+
+fn line(view: &View, summary: &Summary, concerns: &[String]) -> String {
+    let actions: Vec<&str> = advice(summary)
+        .into_iter()
+        .chain(concerns.iter().map(String::as_str))
+        .collect();
+    let (name, Summary { is, next, act, .. }) = (view.name(), summary);
+    match (summary.phase, &*actions.join("; ")) {
+        (Phase::Ready, "") => format!("{name} is healthy."),
+        (Phase::Ready, act) => {
+            format!("{name} is running, but needs attention. Action needed: {act}.")
+        }
+        (_, "") => format!("{name} is {is}. Next: {next}. Action needed: {act}."),
+        (_, act) => format!("{name} is {is}. Next: {next}. Action needed: {act}."),
+    }
+}
+
+impl Overview<'_> {
+    /// As [`headline`], for the whole cluster.
+    pub fn headline(&self) -> String {
+        match (self.report.summary.phase, self.health) {
+            (Phase::Ready, Tone::Progressing) => format!(
+                "{} is running, and its workers are changing.",
+                self.cluster.view.name()
+            ),
+            _ => line(&self.cluster.view, &self.report.summary, &self.concerns),
+        }
+    }
+
+    /// As [`render`], for the whole cluster.
+    pub fn render(&self) -> String {
+        let pools = self.node_pools.iter().flatten().map(|pool| {
+            let text = format!(
+                "Workers of {}: {} of {} ready",
+                pool.name, pool.ready_workers, pool.workers
+            );
+            let below = (pool.ready_workers < pool.workers).then(|| Item::leaf(&pool.summary.is));
+            Item {
+                text,
+                below: Vec::from_iter(below),
+            }
+        });
+        let services = self
+            .services()
+            .into_iter()
+            .map(|(_, name, state)| Item::leaf(format!("{name}: {state}")));
+        text(
+            &self.cluster.view,
+            &self.report,
+            &self.headline(),
+            pools.chain(services).collect(),
+        )
+    }
 }
 
 /// The whole text: the headline, a tree, and commands for what to do now.
 pub fn render(view: &View) -> String {
-    let report = Report::of(view);
-    let root = control_plane(view, &report);
-    let mut out = format!("{}\n\n{}\n", headline(view), root.text);
+    text(view, &Report::of(view), &headline(view), Vec::new())
+}
+
+/// `others` are the parts of the cluster beside its control plane.
+fn text(view: &View, report: &Report<'_>, headline: &str, others: Vec<Item>) -> String {
+    let root = control_plane(view, report, others);
+    let mut out = format!("{headline}\n\n{}\n", root.text);
     root.write("", &mut out);
     boot_commands(view, &report.to_boot, &mut out);
     let is_seed = view
@@ -77,7 +126,7 @@ pub fn render(view: &View) -> String {
     out
 }
 
-fn control_plane(view: &View, report: &Report<'_>) -> Item {
+fn control_plane(view: &View, report: &Report<'_>, others: Vec<Item>) -> Item {
     let object = &view.control_plane;
     let status = object.status.as_ref();
     let mut text = format!("ControlPlane {}: {}", view.name(), object.spec.version);
@@ -88,12 +137,10 @@ fn control_plane(view: &View, report: &Report<'_>) -> Item {
         text += &format!(", created {} ago", span(view.now, created.0));
     }
     let mut below: Vec<Item> = report.warnings.iter().copied().map(condition).collect();
-    below.extend([
-        etcd(view, report.etcd.as_ref()),
-        machines(view, report),
-        certificates(view),
-        secrets(view, report),
-    ]);
+    below.extend([etcd(view, report.etcd.as_ref()), machines(view, report)]);
+    below.extend(others);
+    below.push(certificates(view));
+    below.extend(secrets(view, report));
     let failing = status.iter().flat_map(|status| &status.failing_pods);
     below.extend(failing.map(|pod| {
         let (name, node) = (&pod.name, &pod.node);
@@ -167,25 +214,22 @@ fn virtual_ip(view: &View) -> Option<Item> {
     }))
 }
 
-/// The copy of keys and ledger that outlives the object.
+/// Only if the copy of the keys has a problem, or was used. That is also how `seedbed up` hands a cluster over.
 fn kept(view: &View) -> Option<Item> {
     let status = view.control_plane.status.as_ref()?;
     let kept = status.kept.as_ref()?;
-    let mut text = match &kept.secret_name {
-        Some(name) => format!("Copy of the keys: Secret {name}, which outlives a deletion"),
-        None => "Copy of the keys: none".to_owned(),
-    };
-    // That is how `seedbed up` hands a cluster over, too.
-    let taken_back = kept
+    if let Some(problem) = &kept.message {
+        return Some(Item::leaf(format!("Copy of the keys: {problem}")));
+    }
+    let time = kept
         .taken_back
         .as_ref()
-        .filter(|_| status.self_hosted.is_none());
-    if let Some(time) = taken_back.and_then(|time| time.parse().ok()) {
-        let age = span(view.now, time);
-        text += &format!("; the running cluster was taken back from it {age} ago");
-    }
-    let below = kept.message.iter().map(Item::leaf).collect();
-    Some(Item { text, below })
+        .filter(|_| status.self_hosted.is_none())?;
+    let age = span(view.now, time.parse().ok()?);
+    Some(Item::leaf(format!(
+        "Taken back from Secret {} {age} ago",
+        kept.secret_name.as_ref()?
+    )))
 }
 
 fn condition(condition: &Condition) -> Item {
@@ -291,22 +335,22 @@ fn certificates(view: &View) -> Item {
     })
 }
 
-fn secrets(view: &View, report: &Report<'_>) -> Item {
-    let found = match &view.secrets {
-        Ok(found) => found,
-        Err(why) => return Item::leaf(format!("Secrets: cannot be listed: {why}")),
-    };
+/// Only if some are missing.
+fn secrets(view: &View, report: &Report<'_>) -> Option<Item> {
     if report.summary.phase == Phase::Deleting {
-        return Item::leaf(format!("Secrets: {} left", found.len()));
+        return Some(Item::leaf(format!(
+            "Secrets: {} left",
+            view.secrets.as_ref().ok()?.len()
+        )));
     }
-    let Some(missing) = &report.missing_secrets else {
-        return Item::leaf(format!("Secrets: {} so far", found.len()));
-    };
-    let expected = expected_secrets(&view.control_plane).len();
-    let text = format!("Secrets: {} of {expected} there", expected - missing.len());
-    let missing = missing.iter().map(|name| format!("{name}: missing"));
-    let below = missing.map(Item::leaf).collect();
-    Item { text, below }
+    let missing = report
+        .missing_secrets
+        .as_ref()
+        .filter(|missing| !missing.is_empty())?;
+    Some(Item::leaf(format!(
+        "Missing Secrets: {}",
+        missing.join(", ")
+    )))
 }
 
 /// Lists the Secrets of machines that have not booted yet.

@@ -1,0 +1,86 @@
+//! What a person has to do beside the control plane: about backups, DNS, the network and workers. Pure.
+
+use kube::ResourceExt;
+
+use super::overview::{Backups, Pool};
+use crate::crd::{ComponentStatus, ControlPlaneStatus, NodePool};
+use crate::domain::NodeName;
+use crate::ops::completion::is_script;
+use crate::ops::operator::RELEASE;
+use crate::ops::protection;
+use crate::report::control_plane::View;
+
+/// Those that the ControlPlane alone shows.
+pub(super) fn of_control_plane(view: &View) -> Vec<String> {
+    let backups = Backups::of(view);
+    let backups = backups.iter().filter_map(Backups::problem);
+    let mut concerns: Vec<String> = backups
+        .map(|why| format!("check its backups: {why}"))
+        .collect();
+    // The summary has the cause if a pod fails, or if no Node is Ready.
+    let status = view.control_plane.status.as_ref();
+    if let Some(status) =
+        status.filter(|status| status.failing_pods.is_empty() && status.ready_replicas > Some(0))
+    {
+        concerns.extend(
+            status
+                .components
+                .iter()
+                .filter_map(|one| of_component(one, status)),
+        );
+    }
+    concerns
+}
+
+fn of_component(component: &ComponentStatus, status: &ControlPlaneStatus) -> Option<String> {
+    // Others may have written the status, and people paste this into a shell.
+    let (name, namespace) = (
+        component.name.parse::<NodeName>().ok()?,
+        component.namespace.parse::<NodeName>().ok()?,
+    );
+    let ComponentStatus { ready, desired, .. } = *component;
+    Some(if let Some(node) = &component.only_node {
+        format!(
+            "DNS depends on {node} alone; spread it with kubectl -n {namespace} rollout restart deployment {name}"
+        )
+    } else if ready < desired || (ready == 0 && name.as_str() == "coredns") {
+        format!(
+            "{name} has {ready} of {desired} pods ready; see kubectl -n {namespace} get pods -o wide"
+        )
+    } else if name.as_str() == RELEASE && desired == 1 && status.replicas > Some(1) {
+        "the operator has one replica; seedbed up gives it a second".to_owned()
+    } else {
+        return None;
+    })
+}
+
+pub(super) fn of_pool(view: &View, object: &NodePool, pool: &Pool) -> Vec<String> {
+    let (name, namespace) = (&pool.name, object.namespace().unwrap_or_default());
+    let rows = object.status.iter().flat_map(|status| &status.machines);
+    let missing = rows.filter(|row| row.joined == Some(false) && row.token_expiry.is_some());
+    let missing: Vec<&str> = missing
+        .map(|row| &*row.name)
+        .filter(|name| name.parse::<NodeName>().is_ok())
+        .collect();
+    let concern = if pool.health.needs_a_person() {
+        Some(format!(
+            "check NodePool {name}: seedbed status {name} -n {namespace}"
+        ))
+    } else if missing.is_empty() {
+        None
+    } else if is_script(object.spec.machine_config.as_ref()) {
+        Some(format!(
+            "join the missing workers: seedbed deliver {name} {} -n {namespace}",
+            missing.join(" ")
+        ))
+    } else {
+        Some(format!(
+            "boot the missing workers from their Secrets: {}",
+            missing.join(", ")
+        ))
+    };
+    concern
+        .into_iter()
+        .chain(protection::advice(&view.control_plane, object))
+        .collect()
+}
