@@ -85,17 +85,18 @@ pub(super) fn has_cgroup_v1() -> bool {
     is_v1 && !text(KUBELET_CONFIG).contains("\nfailCgroupV1: false")
 }
 
-/// Whether the certificate of a worker's kubelet has expired, and its bootstrap kubeconfig has no valid one. Kubelets of
+/// Whether the certificate of a worker's kubelet has expired or is lost, and its bootstrap kubeconfig has no valid one. Kubelets of
 /// control planes have no such file: they use the certificate of `kubelet.conf`.
 pub(super) fn is_kubelet_locked_out(now: Timestamp) -> bool {
     let read = |path: &str| fs::read(place(Path::new(path))).ok();
     let (own, bootstrap) = (read(KUBELET_CERTIFICATE), read(BOOTSTRAP_KUBECONFIG));
-    let Some((own, bootstrap)) = own.zip(bootstrap) else {
+    // Without `kubelet.conf`, it has yet to join.
+    let Some(bootstrap) = bootstrap.filter(|_| own.is_some() || read("/etc/kubernetes/kubelet.conf").is_some()) else {
         return false;
     };
     let next = client_certificate(&bootstrap);
     let has_next = next.is_some_and(|next| valid_since(&next, now).is_some());
-    valid_until(&own).is_some_and(|until| until <= now) && !has_next
+    own.and_then(|own| valid_until(&own)).is_none_or(|until| until <= now) && !has_next
 }
 
 /// A file, or the one that a symbolic link leads to.
