@@ -101,14 +101,16 @@ pub(super) fn outcome(facts: &Facts, name: &str, kind: RolloutStep) -> (Outcome,
     (outcome, act)
 }
 
-/// The state of a machine whose Node is cordoned or drained before its kubelet restarts. The drain ends after a while, whatever
-/// PodDisruptionBudgets say. It goes on if an agent or API server is silent for a moment.
+/// The state of a machine whose Node is cordoned or drained before its kubelet restarts. The drain itself says when it
+/// is over, because a budget may be final. It goes on if an agent or API server is silent, but not for ever.
 fn drained(facts: &Facts, name: &str) -> (Outcome, Option<Act>) {
     let since = drained_since(facts.recorded.since.as_deref(), facts.now, facts.watched);
-    let is_over = phase(since, DRAIN_TIMEOUT, facts.now) == Phase::Over;
+    let is_late = phase(since, DRAIN_TIMEOUT, facts.now) == Phase::Over;
     let machine = facts.machines.iter().find(|machine| machine.name == name);
     let machine = machine.filter(|machine| {
-        facts.strategy == RolloutStrategy::InPlace && is_planned(facts, machine) && !is_over
+        facts.strategy == RolloutStrategy::InPlace
+            && is_planned(facts, machine)
+            && !(is_late && unknown(machine).is_some())
     });
     let Some(machine) = machine else {
         return (Outcome::Over, None);

@@ -57,19 +57,13 @@ fn a_window_is_asked_for_when_pods_have_left() {
 }
 
 /// The same as for workers. Time without an operator does not count.
+/// The drain itself knows whether a budget is final.
 #[test]
-fn a_drain_ends_whatever_budgets_allow() {
-    let facts = draining(Drain::Evict);
-    for (seconds, watched, step) in [
-        (659, 3600, RolloutStep::Drain),
-        (660, 3600, RolloutStep::Kubelet),
-        (9000, 600, RolloutStep::Drain),
-    ] {
-        let mut late = facts.clone();
-        late.now += SignedDuration::from_secs(seconds);
-        late.watched = Duration::from_secs(watched);
-        assert_eq!(record(&late).step, Some(step), "{seconds}");
-    }
+fn the_clock_ends_no_drain_that_can_go_on() {
+    let mut late = draining(Drain::Evict);
+    late.now += SignedDuration::from_secs(9000);
+    late.watched = Duration::from_secs(9000);
+    assert!(matches!(next(&late).act, Some(Act::Drain { .. })));
 }
 
 /// The agent of a machine does not answer, or no API server shows its Node.
