@@ -40,6 +40,10 @@ hostNetwork: false
 apiServer:
   host: ""
   port: 6443
+# With hostNetwork, ClusterFirstWithHostNet lets backups go to the name of a Service. Empty: the default of Kubernetes.
+dnsPolicy: ""
+# Further variables, such as [{name: HTTPS_PROXY, value: "http://proxy.example.net:3128"}] and NO_PROXY for backups.
+extraEnv: []
 
 backup:
   volume:

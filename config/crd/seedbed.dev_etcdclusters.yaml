@@ -131,6 +131,9 @@ spec:
                         maxLength: 65536
                         minLength: 1
                         type: string
+                      checksum:
+                        description: "Send a SHA-256 with each upload, as buckets with Object Lock demand. Default: true for AWS, else false."
+                        type: boolean
                       credentialsSecretName:
                         description: "Secret in the same namespace with `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and optionally `AWS_SESSION_TOKEN`.\nRequired, unless the chart lets this namespace use the operator's own credentials."
                         maxLength: 253
@@ -145,7 +148,7 @@ spec:
                         minLength: 1
                         type: string
                       pathStyle:
-                        description: "Name the bucket in the path of requests, not in the host. Default: true with `endpoint`, else false."
+                        description: "Name the bucket in the path of requests, not in the host. Default: true with `endpoint` or a dot in the name, else false."
                         type: boolean
                       prefix:
                         description: Directory in the bucket, such as `seeds/berlin`. Default none.
@@ -922,6 +925,13 @@ spec:
                     - Overwrite
                     - null
                     type: string
+                  onDrainTimeout:
+                    description: "What a drain does when a PodDisruptionBudget outlasts its timeout. Delete: the pods are deleted anyway. Wait: they stay,\nand the object is `Stalled` until the budget lets them go. Default Delete."
+                    enum:
+                    - Delete
+                    - Wait
+                    - null
+                    type: string
                   reboot:
                     description: "InPlace: reboot machines, one after another, after a drain. Default: never."
                     properties:
@@ -1615,6 +1625,10 @@ spec:
                 description: Generation of the spec that this status is about; -1 until the operator has written one.
                 format: int64
                 type: integer
+              operatorLease:
+                description: "Lease of the operator that writes this status, as `namespace/name`. While nobody renews it, the status is stale.\nOnly without a ControlPlane as its owner."
+                maxLength: 320
+                type: string
               pendingOperation:
                 description: The change of membership in progress.
                 properties:

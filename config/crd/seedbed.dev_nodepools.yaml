@@ -706,6 +706,13 @@ spec:
                     maximum: 512.0
                     minimum: 1.0
                     type: integer
+                  onDrainTimeout:
+                    description: "What a drain does when a PodDisruptionBudget outlasts its timeout. Delete: the pods are deleted anyway. Wait: they stay,\nand the object is `Stalled` until the budget lets them go. Default Delete."
+                    enum:
+                    - Delete
+                    - Wait
+                    - null
+                    type: string
                   reboot:
                     description: "InPlace: reboot workers, as many at a time as `maxUnavailable` allows, after a drain. Default: never."
                     properties:

@@ -130,6 +130,9 @@ pub(super) fn client(bucket: &Bucket, credentials: &Credentials) -> Result<Amazo
             retry_timeout: Duration::from_secs(30),
             ..RetryConfig::default()
         });
+    if bucket.sends_checksums {
+        builder = builder.with_checksum_algorithm(object_store::aws::Checksum::SHA256);
+    }
     for (name, value) in &credentials.0 {
         if let Ok(key) = name.to_ascii_lowercase().parse() {
             builder = builder.with_config(key, value.as_str());

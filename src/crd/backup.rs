@@ -61,9 +61,12 @@ pub struct BackupS3 {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 255))]
     pub prefix: Option<String>,
-    /// Name the bucket in the path of requests, not in the host. Default: true with `endpoint`, else false.
+    /// Name the bucket in the path of requests, not in the host. Default: true with `endpoint` or a dot in the name, else false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub path_style: Option<bool>,
+    /// Send a SHA-256 with each upload, as buckets with Object Lock demand. Default: true for AWS, else false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checksum: Option<bool>,
     /// Certificates of the CAs to trust for `endpoint`, PEM. Default: the public CAs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 65536))]

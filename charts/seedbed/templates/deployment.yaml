@@ -34,6 +34,9 @@ spec:
       {{- if .Values.hostNetwork }}
       hostNetwork: true
       {{- end }}
+      {{- with .Values.dnsPolicy }}
+      dnsPolicy: {{ . }}
+      {{- end }}
       # Longer than one reconcile may take.
       terminationGracePeriodSeconds: 75
       # The user is that of the image, or one that the cluster chooses: OpenShift refuses pods that name another.
@@ -78,6 +81,9 @@ spec:
             {{- with (.Values.backup).ambientCredentialNamespaces }}
             - name: SEEDBED_BACKUP_AMBIENT_NAMESPACES
               value: {{ join "," . | quote }}
+            {{- end }}
+            {{- with .Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
             {{- end }}
           {{- if $volume.claimName }}
             - name: SEEDBED_BACKUP_VOLUME

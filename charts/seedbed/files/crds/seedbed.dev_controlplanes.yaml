@@ -386,6 +386,9 @@ spec:
                         maxLength: 65536
                         minLength: 1
                         type: string
+                      checksum:
+                        description: "Send a SHA-256 with each upload, as buckets with Object Lock demand. Default: true for AWS, else false."
+                        type: boolean
                       credentialsSecretName:
                         description: "Secret in the same namespace with `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and optionally `AWS_SESSION_TOKEN`.\nRequired, unless the chart lets this namespace use the operator's own credentials."
                         maxLength: 253
@@ -400,7 +403,7 @@ spec:
                         minLength: 1
                         type: string
                       pathStyle:
-                        description: "Name the bucket in the path of requests, not in the host. Default: true with `endpoint`, else false."
+                        description: "Name the bucket in the path of requests, not in the host. Default: true with `endpoint` or a dot in the name, else false."
                         type: boolean
                       prefix:
                         description: Directory in the bucket, such as `seeds/berlin`. Default none.
@@ -1658,6 +1661,13 @@ spec:
                     - Overwrite
                     - null
                     type: string
+                  onDrainTimeout:
+                    description: "What a drain does when a PodDisruptionBudget outlasts its timeout. Delete: the pods are deleted anyway. Wait: they stay,\nand the object is `Stalled` until the budget lets them go. Default Delete."
+                    enum:
+                    - Delete
+                    - Wait
+                    - null
+                    type: string
                   reboot:
                     description: "InPlace: reboot machines, one after another, after a drain. Default: never."
                     properties:
@@ -2066,6 +2076,40 @@ spec:
                     maxLength: 253
                     type: string
                 type: object
+              components:
+                description: kube-proxy, the DaemonSets of the network plugin, CoreDNS, and an operator that runs in this cluster.
+                items:
+                  description: A DaemonSet or Deployment that the whole cluster depends on.
+                  properties:
+                    desired:
+                      description: How many it should have.
+                      format: int32
+                      type: integer
+                    name:
+                      description: Its name.
+                      maxLength: 253
+                      type: string
+                    namespace:
+                      description: Its namespace.
+                      maxLength: 253
+                      type: string
+                    onlyNode:
+                      description: The Node that has all of CoreDNS's pods, although another one could take some.
+                      maxLength: 253
+                      type: string
+                    ready:
+                      description: How many of its pods are ready.
+                      format: int32
+                      type: integer
+                  required:
+                  - desired
+                  - name
+                  - namespace
+                  - ready
+                  type: object
+                maxItems: 10
+                type: array
+                x-kubernetes-list-type: atomic
               conditions:
                 description: Conditions by type.
                 items:
@@ -2290,6 +2334,10 @@ spec:
                 description: Generation of the spec that this status is about; -1 until the operator has written one.
                 format: int64
                 type: integer
+              operatorLease:
+                description: Lease of the operator that writes this status, as `namespace/name`. While nobody renews it, the status is stale.
+                maxLength: 320
+                type: string
               published:
                 description: Versions in the machine configs. An upgrade to a later minor version goes through those before it.
                 properties:

@@ -34,6 +34,8 @@ pub struct Bucket {
     pub endpoint: String,
     /// URL of the bucket.
     pub url: String,
+    /// Uploads have a SHA-256.
+    pub sends_checksums: bool,
     /// The region in signatures.
     pub region: String,
     /// Without a slash at either end; may be empty.
@@ -184,7 +186,10 @@ fn bucket(checker: &mut Checker, given: &crd::BackupS3) -> Bucket {
     let of_aws = format!("https://s3.{region}.amazonaws.com");
     let endpoint = given.endpoint.as_deref().unwrap_or(&of_aws);
     let endpoint = endpoint.trim_end_matches('/');
-    let is_in_path = given.path_style.unwrap_or(given.endpoint.is_some());
+    // AWS's certificates cover no host name with a further dot.
+    let is_in_path = given
+        .path_style
+        .unwrap_or(given.endpoint.is_some() || name.contains('.'));
     if let Some(fault) = given
         .endpoint
         .as_ref()
@@ -195,6 +200,9 @@ fn bucket(checker: &mut Checker, given: &crd::BackupS3) -> Bucket {
     Bucket {
         name: name.clone(),
         endpoint: endpoint.to_owned(),
+        sends_checksums: given
+            .checksum
+            .unwrap_or(endpoint.ends_with(".amazonaws.com")),
         url: match is_in_path {
             true => format!("{endpoint}/{name}"),
             false => endpoint.replacen("://", &format!("://{name}."), 1),

@@ -76,7 +76,7 @@ fn backup() -> Value {
         "retention": {"last": 24, "daily": 7, "weekly": 4},
         "s3": {
             "endpoint": "https://s3.example.net", "region": "eu-central-1", "bucket": "backups", "prefix": "seeds/berlin",
-            "pathStyle": true, "credentialsSecretName": "s3",
+            "pathStyle": true, "checksum": true, "credentialsSecretName": "s3",
         },
     }))
 }
