@@ -69,6 +69,25 @@ pub(super) fn remove_arguments(spec: &mut ControlPlaneSpec, name: &str, notes: &
     spec.etcd.take_if(|part| *part == EtcdSource::default());
 }
 
+/// Keeps one of the volumes that are the same in every field. kubeadm keeps one for each name.
+pub(super) fn remove_volumes(spec: &mut ControlPlaneSpec) {
+    let of_api_server = spec.api_server.as_mut().map(|part| &mut part.extra_volumes);
+    let others = [&mut spec.controller_manager, &mut spec.scheduler]
+        .map(|part| part.as_mut().map(|part| &mut part.extra_volumes));
+    for volumes in others
+        .into_iter()
+        .chain([of_api_server])
+        .flatten()
+        .flatten()
+    {
+        for volume in std::mem::take(volumes) {
+            if !volumes.contains(&volume) {
+                volumes.push(volume);
+            }
+        }
+    }
+}
+
 /// The value that all machines have.
 fn common(mut values: impl Iterator<Item = Option<String>>) -> Option<String> {
     let first = values.next().flatten()?;

@@ -65,6 +65,7 @@ pub fn translate(input: &[u8], name: Option<&str>) -> Result<Translation, Import
     let mut control_plane = control_plane(&documents, name, &mut notes)?;
     control_plane.spec.machine_config = machine_config.and_then(said);
     let chosen_name = control_plane.metadata.name.as_deref().unwrap_or_default();
+    repeated::remove_volumes(&mut control_plane.spec);
     repeated::remove_arguments(&mut control_plane.spec, chosen_name, &mut notes);
     host_files::account_for(&mut control_plane.spec, &mut notes);
     equivalents::replace_refused(&mut control_plane.spec, &mut notes);

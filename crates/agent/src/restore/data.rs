@@ -18,6 +18,7 @@ use crate::clock::Clock;
 use crate::domain::untrusted;
 use crate::machine::restore::{RestoreOrder, RestoreTask, Staging};
 use crate::machine::{MIN_FREE_SPACE, MachinePod, etcd_folders, main_image};
+use seedbed_core::versions::image_with_etcdutl;
 use crate::{Settings, disk, host, image, static_pods};
 
 const ETCDUTL: &str = "/usr/local/bin/etcdutl";
@@ -48,7 +49,7 @@ pub(super) fn carry_out(
     let program = settings.state.join("etcdutl");
     let etcdutl = |arguments: &[&str]| {
         if !program.exists() {
-            extract(settings, &image, &program)?;
+            extract(settings, &image_with_etcdutl(&image), &program)?;
         }
         run(&program, arguments)
     };

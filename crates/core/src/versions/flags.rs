@@ -153,18 +153,19 @@ fn of(program: &str) -> &'static [Flag] {
 }
 
 /// etcd's `experimental-` flags that became feature gates in 3.6. The others only lost the prefix.
+/// The argument replaces that of kubeadm, so it repeats its gate.
 const GATES_OF_ETCD: [(&str, &str); 6] = [
     (
         "compact-hash-check-enabled",
-        "feature-gates=CompactHashCheck=true",
+        "feature-gates=InitialCorruptCheck=true,CompactHashCheck=true",
     ),
     (
         "enable-lease-checkpoint",
-        "feature-gates=LeaseCheckpoint=true",
+        "feature-gates=InitialCorruptCheck=true,LeaseCheckpoint=true",
     ),
     (
         "enable-lease-checkpoint-persist",
-        "feature-gates=LeaseCheckpointPersist=true",
+        "feature-gates=InitialCorruptCheck=true,LeaseCheckpointPersist=true",
     ),
     (
         "initial-corrupt-check",
@@ -172,11 +173,11 @@ const GATES_OF_ETCD: [(&str, &str); 6] = [
     ),
     (
         "stop-grpc-service-on-defrag",
-        "feature-gates=StopGRPCServiceOnDefrag=true",
+        "feature-gates=InitialCorruptCheck=true,StopGRPCServiceOnDefrag=true",
     ),
     (
         "txn-mode-write-with-shared-buffer",
-        "feature-gates=TxnModeWriteWithSharedBuffer=true",
+        "feature-gates=InitialCorruptCheck=true,TxnModeWriteWithSharedBuffer=true",
     ),
 ];
 

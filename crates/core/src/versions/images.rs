@@ -81,6 +81,14 @@ pub fn image(
     })
 }
 
+/// The image from which a restore takes `etcdutl`. Kubernetes 1.34.0 and 1.34.1 name one that lacks it, so they get the next patch.
+#[doc(hidden)]
+pub fn image_with_etcdutl(etcd_image: &str) -> String {
+    etcd_image
+        .strip_suffix(":3.6.4-0")
+        .map_or_else(|| etcd_image.to_owned(), |name| format!("{name}:3.6.5-0"))
+}
+
 /// Every image that the cluster needs, in the order of `kubeadm config images list`.
 pub fn images(control_plane: &ControlPlane) -> Result<Vec<String>, UnsupportedVersion> {
     let mut components = vec![

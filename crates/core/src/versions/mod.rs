@@ -27,11 +27,15 @@ pub use configuration_types::unlisted_fields;
 pub(crate) use configuration_types::{field_range, misfits};
 pub use etcd::{etcd_keeps_users_apart, etcd_minor, etcd_release, etcd_upgrade_fault};
 pub use flags::{UnknownFlag, flag_type, gate_lock, kubeadm_gate_lock, lacking_gates};
+#[doc(hidden)]
+pub use images::image_with_etcdutl;
 pub use images::{
     Component, DEFAULT_REPOSITORY, core_dns_image, etcd_image, image, images, kubernetes_image,
     pause_image,
 };
 pub use release::{ArgumentOrder, Release};
+#[doc(hidden)]
+pub use releases::meant;
 pub use releases::{
     UnsupportedVersion, dropped_resources, newer_patch_note, newest, newest_of, release,
     supported_minors,

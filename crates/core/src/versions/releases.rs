@@ -92,3 +92,10 @@ fn supported() -> String {
             text
         })
 }
+
+/// The release that people mean by a text such as `1.35.2`, `stable-1.36` or `v1.34.1-eks-1-34-9`.
+#[doc(hidden)]
+pub fn meant(text: &str) -> Option<KubeVersion> {
+    let (_, rest) = text.split_once("1.")?;
+    KubeVersion::reported(&format!("v1.{rest}")).or_else(|| newest_of(rest.parse().ok()?))
+}

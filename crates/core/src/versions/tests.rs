@@ -209,3 +209,19 @@ fn other_images_follow_the_repository() {
         "registry.k8s.io/pause:3.10.2"
     );
 }
+
+#[test]
+fn every_release_has_an_image_with_etcdutl() {
+    for (version, tag) in [
+        ("v1.34.0", "3.6.5-0"),
+        ("v1.34.1", "3.6.5-0"),
+        ("v1.34.2", "3.6.5-0"),
+        ("v1.37.1", "3.7.0-0"),
+    ] {
+        let own = super::release(version.parse().unwrap()).unwrap().etcd_tag;
+        assert_eq!(
+            super::image_with_etcdutl(&format!("mirror:5000/etcd:{own}")),
+            format!("mirror:5000/etcd:{tag}")
+        );
+    }
+}

@@ -5,7 +5,7 @@ use crate::crd::{ControlPlane, ControlPlaneSpec};
 use crate::domain::{KubeVersion, Problem, show};
 use crate::resolve::fields::Checker;
 use crate::versions::{
-    Oldest, UpgradeStep, newer_etcd, newest_of, release, upgrade_steps, version_now,
+    Oldest, UpgradeStep, meant, newer_etcd, release, upgrade_steps, version_now,
 };
 
 /// The versions that machines get until they run `spec.version`.
@@ -74,17 +74,15 @@ fn found(checker: &mut Checker, object: &ControlPlane) -> Option<Versions> {
     })
 }
 
-/// For a text such as `stable-1.36`, the error suggests a release of that minor.
+/// The error suggests the release that the user has meant.
 fn parsed(text: &str) -> Result<KubeVersion, String> {
-    text.parse::<KubeVersion>().map_err(|error| {
-        let rest = text.split_once("1.").map_or("", |(_, rest)| rest);
-        match rest.parse::<u32>().ok().and_then(newest_of) {
-            Some(newest) => format!(
-                "{} is not an exact release; write it as {newest}",
-                show(text)
-            ),
-            None => error.to_string(),
-        }
+    text.parse::<KubeVersion>().map_err(|error| match meant(text) {
+        Some(meant) if text.contains(&format!("{}-", &meant.to_string()[1..])) || text.contains('+') => format!(
+            "{} is not an exact release; write it as {meant}. Images are then tagged without the suffix, so give yours that tag, or patch them in",
+            show(text)
+        ),
+        Some(meant) => format!("{} is not an exact release; write it as {meant}", show(text)),
+        None => error.to_string(),
     })
 }
 
