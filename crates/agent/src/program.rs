@@ -177,10 +177,11 @@ fn published(url: &str) -> Result<String, String> {
     }
 }
 
-/// `curl` that writes the content of a URL to its standard output. The machine's own curl knows its CAs and its proxy.
+/// `curl` that writes the content of a URL to its standard output. The machine's own curl knows its CAs.
 pub(super) fn curl(url: &str) -> Command {
     let limit = Bound::KubeletMilliseconds.time().as_secs().to_string();
     let mut curl = Command::new("curl");
+    curl.envs(super::host::proxy());
     curl.args(["-fgsSL", "--proto", "=https", "--proto-redir", "=https"]);
     curl.args(["--max-time", &limit, "--url", url]);
     curl.stdin(Stdio::null());

@@ -27,6 +27,8 @@ mod kubelet;
 pub mod notes;
 mod overwrites;
 mod pod;
+#[doc(hidden)]
+pub mod proxy;
 mod readers;
 mod report;
 #[doc(hidden)]

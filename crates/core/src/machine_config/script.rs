@@ -12,15 +12,39 @@ use super::boot::{self, Command};
 use super::stored::Stored;
 use super::{Contents, SUCCESS_MARKER};
 use crate::machine::{
-    AGENT_FOLDER, AGENT_MANIFEST, BOOT_REVISION, KUBELET_DROP_IN, KUBELET_SOURCE, NodeFile,
+    AGENT_FOLDER, AGENT_MANIFEST, BOOT_REVISION, BOOTSTRAP_KUBECONFIG, KUBELET_DROP_IN,
+    KUBELET_SOURCE, NodeFile,
 };
 
 mod needs;
 
-pub use needs::{Identity, Needs};
+pub use needs::{Download, Identity, Needs};
 
 /// Says how far the script has come on this machine: `preparing`, `begun` or `done`.
 pub const PROGRESS: &str = "/var/lib/seedbed/first-boot";
+
+/// The part of a script that installs programs, if it can run before the rest: no command of the user prepares the machine for it.
+pub fn installation(contents: &Contents) -> Option<String> {
+    let needs = Needs::of(contents);
+    let script = contents
+        .installation
+        .as_ref()
+        .filter(|_| needs.configures_containerd && !needs.has_commands)?;
+    let proxy = needs
+        .proxy
+        .iter()
+        .map(|variable| format!("export {}\n", word(variable.as_bytes())));
+    // A kubelet from an image needs containerd with its settings.
+    let lines = script
+        .lines()
+        .filter(|line| !line.starts_with("with_kubelet_of '"));
+    Some(
+        proxy
+            .chain(["set -- containerd\n".to_owned()])
+            .chain(lines.map(|line| format!("{line}\n")))
+            .collect(),
+    )
+}
 
 /// Renders the script in ASCII. It is never compressed, because people read it before they run it.
 pub(super) fn stored(contents: &Contents, optional: Vec<Command>, budget_bytes: usize) -> Stored {
@@ -46,6 +70,13 @@ pub(super) fn stored(contents: &Contents, optional: Vec<Command>, budget_bytes: 
     text.push_str("}\n\nnote_boot() {\n");
     let revision = contents.machine.boot_revision(&contents.certificates_dir);
     put(&mut text, &NodeFile::new(BOOT_REVISION, 0o600, revision));
+    text.push_str("}\n\nbootstrap_file() {\n:\n");
+    let (bootstrap, others): (Vec<_>, Vec<_>) = others
+        .into_iter()
+        .partition(|file| file.path == BOOTSTRAP_KUBECONFIG);
+    for file in bootstrap {
+        put(&mut text, file);
+    }
     text.push_str("}\n\nfirst_boot() {\n");
     if let Some(hostname) = &contents.hostname {
         let _ = writeln!(text, "set_hostname {}", word(hostname.as_bytes()));
@@ -53,7 +84,7 @@ pub(super) fn stored(contents: &Contents, optional: Vec<Command>, budget_bytes: 
     for file in others {
         put(&mut text, file);
     }
-    text.push_str("agent_files\n");
+    text.push_str("bootstrap_file\nagent_files\n");
     for command in boot::shell(
         contents,
         optional,

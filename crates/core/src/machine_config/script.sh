@@ -1,5 +1,6 @@
 # Makes this machine one of a cluster that Seedbed describes. Run it as root. It holds keys, so delete it afterwards.
-# A second run changes nothing. After a failure, the argument "again" repeats all steps.
+# A second run changes nothing. After a failure, the argument "again" repeats all steps. With "rejoin", a worker that has
+# lost its Node joins again.
 # shellcheck shell=sh disable=SC2154
 
 refuse() {
@@ -14,7 +15,23 @@ note() {
 # put MODE OWNER PATH, with the content on standard input.
 put() {
     new=${3%/*}/.seedbed-new
-    mkdir -p "${3%/*}/" && (umask 077 && cat >"$new") && chown "$2" "$new" && chmod "$1" "$new" && mv -fT "$new" "$3"
+    mkdir -p "${3%/*}/" && (umask 077 && cat >"$new") && chown "$2" "$new" && chmod "$1" "$new" && keep "$3" && mv -fT "$new" "$3"
+}
+
+# keep PATH saves a file that was there before Seedbed, and is about to become another one.
+keep() {
+    copy=${progress%/*}-replaced$1
+    [ -z "$state" ] && [ -f "$1" ] && [ ! -e "$copy" ] && ! cmp -s "$1" "$new" || return 0
+    (umask 077 && mkdir -p "${copy%/*}") && cp -p "$1" "$copy" && echo "seedbed: replacing $1; the old one is $copy"
+}
+
+# A kubelet registers its Node only when it starts. One that is still joining with this token is left alone.
+join_again() {
+    before=$(cat /etc/kubernetes/bootstrap-kubelet.conf 2>/dev/null) || true
+    bootstrap_file
+    [ "$before" != "$(cat /etc/kubernetes/bootstrap-kubelet.conf)" ] || [ -e /var/lib/kubelet/pki/kubelet-client-current.pem ] || return 0
+    echo "seedbed: joining again"
+    systemctl restart kubelet
 }
 
 set_hostname() {
@@ -23,7 +40,7 @@ set_hostname() {
     hostname "$1" || hostnamectl set-hostname "$1"
 }
 
-# main AGENT_MANIFEST [again]
+# main AGENT_MANIFEST [again|rejoin]
 main() {
     set -e
     umask 022
@@ -49,6 +66,7 @@ main() {
             agent_files
             systemctl daemon-reload
         fi
+        [ "${2-}" != rejoin ] || join_again
         echo "seedbed: this machine is set up"
         return
     fi

@@ -1,6 +1,7 @@
 //! What a script needs of its machine. The script's second line has it, so that `seedbed deliver` can check a machine before it
 //! sends any key, whatever kind of object and whichever patches the files come from.
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -11,7 +12,7 @@ use super::Contents;
 use crate::domain::{KubeVersion, KubeletSource, sha256_hex};
 use crate::machine::{
     AGENT_MANIFEST, CONTAINERD_CONFIG, KUBELET_CONFIG, KUBELET_FLAGS, KUBELET_SOURCE, MachinePod,
-    main_image, pod_probe, virtual_ip,
+    NodeFile, main_image, pod_probe, proxy, virtual_ip,
 };
 use crate::yaml;
 
@@ -46,6 +47,70 @@ pub struct Needs {
     pub resolv_conf: Option<String>,
     pub agent_image: Option<String>,
     pub virtual_ip: Option<IpAddr>,
+    /// What the script installs if it is missing.
+    pub downloads: Vec<Download>,
+    /// Those of its static pods and of the sandbox.
+    pub images: Vec<String>,
+    /// The first mirror of each registry that the script names one for.
+    pub mirrors: BTreeMap<String, String>,
+    /// Variables for downloads and pulls, as `NAME=value`.
+    pub proxy: Vec<String>,
+}
+
+/// A program on a web server.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+pub struct Download {
+    /// `containerd`, `runc`, `cni_plugins` or `kubelet`.
+    pub program: String,
+    /// With the placeholder `{architecture}`.
+    pub url: String,
+    /// By architecture. Empty: the server has it, at the URL with `.sha256`.
+    pub sha256: BTreeMap<String, String>,
+}
+
+impl Download {
+    /// Reads a call at the end of the installation's script.
+    fn of_call(line: &str) -> Option<Self> {
+        let mut words = line
+            .strip_prefix("with_")?
+            .split(' ')
+            .map(|word| word.trim_matches('\''));
+        let program = words.next()?.to_owned();
+        words.next().filter(|field| field.starts_with("spec."))?;
+        let url = words.next()?.to_owned();
+        let sums = words.filter_map(|word| word.split_once('='));
+        let sha256 = sums
+            .map(|(architecture, sum)| (architecture.to_owned(), sum.to_owned()))
+            .collect();
+        Some(Self {
+            program,
+            url,
+            sha256,
+        })
+    }
+}
+
+impl Identity {
+    /// That of the certificates in `pem`, which machines have at `path`.
+    pub fn new(path: String, pem: &[u8]) -> Self {
+        Self {
+            path,
+            sha256: sha256_hex(first_certificate(pem)),
+        }
+    }
+}
+
+/// The registry of a `hosts.toml` of containerd, and the first host that it names.
+fn mirror(file: &NodeFile) -> Option<(String, String)> {
+    let registry = file
+        .path
+        .strip_prefix("/etc/containerd/certs.d/")?
+        .strip_suffix("/hosts.toml")?;
+    let (_, host) = str::from_utf8(&file.content).ok()?.split_once("[host.")?;
+    Some((
+        registry.to_owned(),
+        host.split(['"', '\'']).nth(1)?.to_owned(),
+    ))
 }
 
 /// Tells the machines of one cluster from those of another.
@@ -58,7 +123,7 @@ pub struct Identity {
 }
 
 impl Needs {
-    pub(super) fn of(contents: &Contents) -> Self {
+    pub fn of(contents: &Contents) -> Self {
         let file = |path: &str| {
             let mut files = contents.machine.files.iter();
             files
@@ -84,11 +149,18 @@ impl Needs {
         ports.push(kubelets.unwrap_or(10_250));
         let identity = ["ca.crt", "etcd/ca.crt"].into_iter().find_map(|name| {
             let path = format!("{}/{name}", contents.certificates_dir);
-            let sha256 = sha256_hex(first_certificate(file(&path)?));
-            Some(Identity { path, sha256 })
+            file(&path).map(|pem| Identity::new(path.clone(), pem))
         });
         let shared = file(virtual_ip::SETTINGS).and_then(|text| serde_json::from_slice(text).ok());
         let source = file(KUBELET_SOURCE).and_then(|text| serde_json::from_slice(text).ok());
+        let manifests = MachinePod::ALL
+            .map(MachinePod::manifest)
+            .into_iter()
+            .chain([AGENT_MANIFEST.to_owned()]);
+        let images = manifests.filter_map(|path| main_image(file(&path)?));
+        let sandbox = text(CONTAINERD_CONFIG)
+            .split_once("sandbox = '")
+            .and_then(|(_, rest)| Some(rest.split_once('\'')?.0.to_owned()));
         Self {
             identity: identity.unwrap_or_default(),
             ports,
@@ -106,6 +178,15 @@ impl Needs {
             resolv_conf: kubelet["resolvConf"].as_str().map(str::to_owned),
             agent_image: file(AGENT_MANIFEST).and_then(main_image),
             virtual_ip: shared.as_ref().map(virtual_ip::Settings::address),
+            downloads: contents
+                .installation
+                .iter()
+                .flat_map(|script| script.lines())
+                .filter_map(Download::of_call)
+                .collect(),
+            images: images.chain(sandbox).collect(),
+            mirrors: contents.machine.files.iter().filter_map(mirror).collect(),
+            proxy: proxy::variables(&text(proxy::PATH)),
         }
     }
 

@@ -9,6 +9,10 @@ tmp=$(mktemp -d /var/lib/seedbed.XXXXXX)
 trap 'rm -rf "$tmp"' EXIT
 # Logins get these, and services do not.
 eval "$(grep -siE '^(https|no)_proxy=' /etc/environment | sed 's/^/export /')"
+for variable in $(grep -s '^Environment=.*_PROXY=' /etc/systemd/system/containerd.service.d/seedbed-proxy.conf | tr -d '"' | sed 's/%%/%/g'); do
+    # wget only reads the lower case, and curl prefers it.
+    variable=${variable#*=} && export "${variable?}" "$(echo "${variable%%=*}" | tr '[:upper:]' '[:lower:]')=${variable#*=}"
+done
 
 fail() {
     echo "seedbed: $*" >&2
@@ -51,13 +55,21 @@ unpack() {
 }
 
 with_containerd() {
-    [ "$runtime$(systemctl show -p LoadState --value containerd)" = containerdnot-found ] || return 0
+    [ "$runtime" = containerd ] || return 0
+    # Removing Docker can leave its unit behind, or a mask.
+    if [ "$(systemctl show -p LoadState --value containerd)" = masked ]; then
+        echo "seedbed: unmasking containerd.service"
+        systemctl -q unmask containerd
+    fi
+    program=$(systemctl show -p ExecStart --value containerd | sed -n 's/^{ path=\([^ ]*\).*/\1/p')
+    [ "$(systemctl show -p LoadState --value containerd)" = not-found ] || ! has "$program" || return 0
     download containerd "$@"
     unpack bin /usr/local/bin
     printf '%s\n' '[Unit]' 'Description=containerd' 'After=network.target' '[Service]' 'ExecStart=/usr/local/bin/containerd' \
         'Type=notify' 'Delegate=yes' 'KillMode=process' 'Restart=always' 'RestartSec=5' 'LimitNPROC=infinity' \
         'TasksMax=infinity' 'OOMScoreAdjust=-999' '[Install]' 'WantedBy=multi-user.target' >"$tmp/unit"
     place "$tmp/unit" /etc/systemd/system/containerd.service 644
+    systemctl daemon-reload
 }
 
 with_runc() {
