@@ -51,7 +51,7 @@ describe() ( # name of a copy in $work
 
 mkdir "$work/baseline" "$work/current"
 git archive "$baseline" | tar -x -C "$work/baseline"
-cp -r .cargo Cargo.{toml,lock} rust-toolchain.toml crates src "$work/current"
+cp -r .cargo build.rs Cargo.{toml,lock} rust-toolchain.toml crates src "$work/current"
 describe baseline
 describe current
 "$root/bin/cargo-semver-checks" semver-checks --release-type minor --color never \

@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
+use jiff::Timestamp;
 use object::LittleEndian;
 use object::elf::{EM_AARCH64, EM_X86_64, FileHeader64, VER_FLG_WEAK};
 use object::read::elf::FileHeader;
@@ -14,6 +15,13 @@ use crate::domain::{sha256_hex, show};
 /// No registry can have this name, so no machine pulls somebody else's image for it.
 pub(crate) const REPOSITORY: &str = "seedbed.invalid/seedbed";
 
+/// As `--version` shows it. Another binary is searched for the same text, since it may not run here.
+pub(crate) const VERSION: &str = concat!(
+    env!("CARGO_PKG_VERSION"),
+    " (commit ",
+    env!("SEEDBED_COMMIT"),
+    ")"
+);
 /// A build with all symbols takes some hundred megabytes.
 const MOST_BYTES: u64 = 1 << 30;
 
@@ -26,6 +34,8 @@ pub(crate) struct Program {
     pub(super) glibc: Option<(u32, u32)>,
     /// With a tag that differs between builds, so that agents follow each.
     pub image: String,
+    /// The time of its commit, if it knows that.
+    pub committed: Option<Timestamp>,
 }
 
 impl Program {
@@ -46,6 +56,7 @@ impl Program {
         let sha256 = sha256_hex(&bytes);
         Ok(Self {
             image: format!("{REPOSITORY}:{}-{sha256:.12}", env!("CARGO_PKG_VERSION")),
+            committed: committed(&bytes),
             bytes,
             sha256,
             architecture,
@@ -75,6 +86,14 @@ impl Program {
             return None;
         })
     }
+}
+
+/// The time in the [`VERSION`] of a binary.
+fn committed(file: &[u8]) -> Option<Timestamp> {
+    memchr::memmem::find_iter(file, " (commit ").find_map(|at| {
+        let words = file[at..].split(|byte| *byte == b')').next()?;
+        str::from_utf8(words).ok()?.split(' ').nth(3)?.parse().ok()
+    })
 }
 
 /// The architecture of an ELF file, and the newest release of glibc that it has symbols of. `None`: no machine could run it.
@@ -128,6 +147,13 @@ mod tests {
         shell.args(["-ec", link, version]).current_dir(&folder);
         assert!(shell.status().unwrap().success());
         Program::read(Some(&folder.path().join("program"))).unwrap()
+    }
+
+    #[test]
+    fn a_binary_names_the_time_of_its_commit() {
+        let found = committed(b"x (commit  y) 0.1.0 (commit cbf5d2f2 2026-12-20T08:00:00Z) z");
+        assert_eq!(found, "2026-12-20T08:00:00Z".parse().ok());
+        assert_eq!(committed(b"0.1.0 (commit unknown)"), None);
     }
 
     #[test]

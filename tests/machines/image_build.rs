@@ -67,9 +67,9 @@ pub fn runs_in(out: &Path) {
         "the program needs root and its C library: {error}"
     );
     let version = String::from_utf8(output.stdout).unwrap();
-    assert_eq!(
-        version.trim(),
-        concat!("seedbed ", env!("CARGO_PKG_VERSION"))
+    assert!(
+        version.starts_with(concat!("seedbed ", env!("CARGO_PKG_VERSION"), " (commit ")),
+        "{version}"
     );
     resolves_names(out);
 }

@@ -112,7 +112,7 @@ fn serves(vm: &Vm) -> Result<()> {
             "kubectl -n seedbed-system rollout status deployment seedbed --timeout=30s",
         )?;
         let status = run(vm, "seedbed status prod -n clusters")?;
-        ensure!(status.contains("Action needed: none"), "{status}");
+        ensure!(status.contains("is healthy"), "{status}");
         Ok(())
     })
 }

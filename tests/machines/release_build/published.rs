@@ -84,7 +84,7 @@ fn the_files_of_a_release_publish_a_control_plane() -> Result<()> {
     let checked = shell(folder, "sha256sum --check SHA256SUMS")?;
     assert_eq!(checked.lines().count(), 4, "{checked}");
     let cli = shell(folder, "tar -xf *.tar.gz && ./kubectl-seedbed --version")?;
-    ensure!(cli.trim().ends_with(VERSION), "{cli}");
+    ensure!(cli.contains(&format!("{VERSION} (commit ")), "{cli}");
 
     let listed = shell(folder, "jq --raw-output '.components[].purl' *.cdx.json")?;
     for wanted in ["cargo/kube@", "cargo/aws-lc-sys@", "generic/rust@"] {
@@ -104,7 +104,7 @@ fn the_files_of_a_release_publish_a_control_plane() -> Result<()> {
     );
     assert_eq!(process["user"]["uid"], 65532);
     let inside = "chroot --userspec=65532:65532 image/rootfs /usr/local/bin/seedbed --version";
-    ensure!(shell(folder, inside)?.trim().ends_with(VERSION));
+    ensure!(shell(folder, inside)?.contains(VERSION));
 
     let chart = folder.join(format!("seedbed-{VERSION}.tgz"));
     let image = publishes(&chart, &folder.join("image/rootfs/usr/local/bin/seedbed"))?;
