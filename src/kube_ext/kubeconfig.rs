@@ -30,11 +30,27 @@ pub(crate) async fn infer() -> Result<Config, InferConfigError> {
     if let Some(chosen) = CHOSEN.get() {
         return Ok(chosen.clone());
     }
-    match Kubeconfig::read().ok().as_ref().and_then(config) {
+    match read().ok().as_ref().and_then(config) {
         Some(config) => Ok(config),
         // kube tries the pod's service account, and says what is wrong with both.
         None => Config::infer().await,
     }
+}
+
+/// The files of `$KUBECONFIG` merged as kubectl does, which skips those that are missing and takes an empty context for none.
+pub(crate) fn read() -> Result<Kubeconfig, kube::config::KubeconfigError> {
+    let list = std::env::var_os("KUBECONFIG").unwrap_or_default();
+    let files: Vec<_> = std::env::split_paths(&list)
+        .filter(|path| path.exists())
+        .collect();
+    if files.is_empty() {
+        return Kubeconfig::read();
+    }
+    files.iter().try_fold(Kubeconfig::default(), |all, path| {
+        let mut next = Kubeconfig::read_from(path)?;
+        next.current_context.take_if(|name| name.is_empty());
+        all.merge(next)
+    })
 }
 
 /// Whether this process is a pod of the cluster that has this CA.

@@ -93,6 +93,13 @@ pub(crate) fn text(path: &Path) -> Result<Zeroizing<String>> {
     let text = input::read(path, Bound::ManifestBytes);
     let text = Zeroizing::new(text.map_err(|error| format!("{name} cannot be read: {error}"))?);
     let text = Zeroizing::new(String::from_utf8_lossy(&text).into_owned());
+    if text.starts_with("age-encryption.org/") || text.contains("BEGIN AGE ENCRYPTED FILE") {
+        return Err(format!(
+            "{name} is encrypted with a passphrase; give it as --identity <(age -d {})",
+            super::argument(path)
+        )
+        .into());
+    }
     Identities::parse(&text).map_err(|error| format!("{name}: {error}"))?;
     Ok(text)
 }

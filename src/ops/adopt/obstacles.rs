@@ -136,7 +136,9 @@ fn not_of_kubeadm(found: &Found) -> Option<String> {
             "has {files} files in /etc/kubernetes, where an agent reads {most}; move others away, such as kubeadm's backups in tmp"
         )
     } else if let Some(path) = needed.into_iter().find(|path| !has(path)) {
-        format!("has no {path}, so kubeadm has not set it up; only its clusters can be adopted")
+        format!(
+            "has no {path}, which kubeadm and its packages leave; only such clusters can be adopted, not those of kubespray"
+        )
     } else if !facts.is("systemd") || !facts.is("kubelet") {
         "has no /usr/bin/kubelet that systemd runs; install it there, as the Kubernetes packages do"
             .to_owned()
