@@ -9,11 +9,19 @@ use crate::domain::untrusted;
 
 /// Whoever runs a command.
 pub trait Reporter {
-    /// A line of progress about a machine or an object.
+    /// A line about a machine or an object, which stays.
     fn say(&self, about: &str, text: &str);
+
+    /// The step that it is at, in place of the one before. `None`: it is done.
+    fn show(&self, about: &str, step: Option<&str>) {
+        step.inspect(|step| self.say(about, step));
+    }
 
     /// The answer to a question, which is empty if there is nobody to ask.
     fn ask(&self, question: &str) -> io::Result<String>;
+
+    /// Whether a person is there to answer.
+    fn is_attended(&self) -> bool;
 
     /// A step has ended. Returns whether the command may take the next one.
     fn finished(&self, step: &str) -> bool;
@@ -32,10 +40,25 @@ fn reporter() -> Option<Rc<dyn Reporter>> {
     REPORTER.with_borrow(Clone::clone)
 }
 
-/// Reports progress. A machine may have written the text.
+/// Reports something that stays. A machine may have written the text.
 pub(crate) fn say(about: &str, text: &str) {
     if let Some(reporter) = reporter() {
         reporter.say(about, &untrusted(text, 1024));
+    }
+}
+
+/// The live line of a machine or an object. It goes when this is dropped.
+pub(crate) struct Progress<'a>(pub &'a str);
+
+impl Progress<'_> {
+    pub(crate) fn show(&self, step: &str) {
+        reporter().inspect(|reporter| reporter.show(self.0, Some(&untrusted(step, 1024))));
+    }
+}
+
+impl Drop for Progress<'_> {
+    fn drop(&mut self) {
+        reporter().inspect(|reporter| reporter.show(self.0, None));
     }
 }
 
@@ -57,6 +80,14 @@ pub(crate) fn confirm(question: &str, has_agreed: bool) -> Result<(), String> {
         return Ok(());
     }
     Err("nothing was done; answer y, or add --yes".to_owned())
+}
+
+/// The same if a person is there. Scripts that have never been asked go on.
+pub(crate) fn confirm_if_attended(question: &str, has_agreed: bool) -> Result<(), String> {
+    confirm(
+        question,
+        has_agreed || !reporter().is_some_and(|reporter| reporter.is_attended()),
+    )
 }
 
 /// Has the user type the `name` of what is about to be stopped or erased, unless they have agreed already.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use clap::Args;
 
+use super::terminal;
 use crate::backup::Store;
 use crate::deliver::{OpenSsh, Ssh, Transport};
 use crate::ops::site::Site;
@@ -32,6 +33,10 @@ pub(super) struct SshConfig {
     #[arg(long, value_name = "FILE")]
     ssh_config: Option<PathBuf>,
 
+    /// Ask once for the password that sudo wants on the machines. Without a terminal, it is the first line of standard input.
+    #[arg(long)]
+    ask_sudo_password: bool,
+
     /// In place of OpenSSH.
     #[arg(skip)]
     pub transport: Option<Arc<dyn Transport>>,
@@ -41,7 +46,15 @@ impl SshConfig {
     pub(super) fn open(&self) -> io::Result<Ssh> {
         Ok(Ssh::new(match &self.transport {
             Some(given) => Arc::clone(given),
-            None => Arc::new(OpenSsh::new(self.ssh_config.as_deref())?),
+            None => {
+                let password = self
+                    .ask_sudo_password
+                    .then(|| terminal::ask_secret("Password for sudo:"));
+                Arc::new(OpenSsh::new(
+                    self.ssh_config.as_deref(),
+                    password.transpose()?,
+                )?)
+            }
         }))
     }
 }

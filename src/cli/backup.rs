@@ -8,7 +8,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use futures::TryStreamExt;
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::{DynamicObject, ListParams, Patch, PatchParams};
+use kube::api::{DynamicObject, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
@@ -78,7 +78,7 @@ struct Now {
     /// Name of a ControlPlane, or else of an EtcdCluster. Default: the only ControlPlane.
     #[arg(conflicts_with = "files")]
     name: Option<String>,
-    /// Namespace. Default: the current context's.
+    /// Namespace. Default: the current context's, or else the only one that fits.
     #[arg(short, long, conflicts_with = "files")]
     namespace: Option<String>,
     /// Manifest of a cluster that manages itself, in place of a kubeconfig. Can be given several times.
@@ -169,7 +169,8 @@ async fn open(cluster: &Cluster, args: &StoreArgs, ssh: &Ssh) -> Result<Store, B
     {
         return Ok(store);
     }
-    let (client, namespace) = seed::connect(cluster.namespace.clone()).await?;
+    let (client, namespace) =
+        seed::locate(Some(&cluster.name), cluster.namespace.as_deref()).await?;
     let (etcd, inventory) = etcd_cluster(&client, &namespace, &cluster.name).await?;
     let (secrets, name) = (
         Api::<Secret>::namespaced(client, &namespace),
@@ -202,25 +203,9 @@ async fn now(args: Now) -> Result<String, Box<dyn Error>> {
         let client = site.cluster(&site.access().await?).await?.client().await?;
         return take(&client, site.namespace(), site.name(), &site.ssh).await;
     }
-    let (client, namespace) = seed::connect(args.namespace.clone()).await?;
-    let (namespace, name) = match &args.name {
-        Some(name) => (namespace, name.clone()),
-        None => only_control_plane(&client, args.namespace.as_deref()).await?,
-    };
+    let (client, namespace, name) =
+        seed::choose(args.name.as_deref(), args.namespace.as_deref()).await?;
     take(&client, &namespace, &name, &args.site.ssh.open()?).await
-}
-
-/// Its namespace and name.
-async fn only_control_plane(
-    client: &Client,
-    namespace: Option<&str>,
-) -> Result<(String, String), Box<dyn Error>> {
-    let api: Api<ControlPlane> = seed::api(client, namespace);
-    let found = api.list_metadata(&ListParams::default().limit(2)).await;
-    match &found.map_err(|error| reason(&error))?.items[..] {
-        [only] => Ok((only.namespace().unwrap_or_default(), only.name_any())),
-        _ => Err("give the name of a cluster; seedbed status -A lists them".into()),
-    }
 }
 
 async fn take_here(

@@ -29,10 +29,10 @@ use crate::pki::valid_until;
 /// Uses the current kubeconfig, which has to be allowed to read Secrets. docs/certificates.md says how they are renewed.
 #[derive(Args)]
 pub(super) struct Certs {
-    /// Name of a ControlPlane, or else of an EtcdCluster.
-    name: String,
+    /// Name of a ControlPlane, or else of an EtcdCluster. Default: the only cluster.
+    name: Option<String>,
 
-    /// Namespace. Default: the current context's.
+    /// Namespace. Default: the current context's, or else the only one that fits.
     #[arg(short, long)]
     namespace: Option<String>,
 
@@ -42,8 +42,9 @@ pub(super) struct Certs {
 
 /// Prints the certificates, the first to expire first.
 pub(super) async fn certs(args: Certs, out: &mut impl Write) -> Result<(), Box<dyn Error>> {
-    let (client, namespace) = seed::connect(args.namespace).await?;
-    let name = &args.name;
+    let (client, namespace, name) =
+        seed::choose(args.name.as_deref(), args.namespace.as_deref()).await?;
+    let name = &name;
     let found = seed::required_owner(&client, &namespace, name).await?;
     let answer = match found {
         Owner::ControlPlane(object) => {

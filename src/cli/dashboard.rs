@@ -63,7 +63,7 @@ struct Site {
 }
 
 pub(super) async fn dashboard(args: Dashboard, out: &mut impl Write) -> Result<(), Box<dyn Error>> {
-    let (client, namespace) = args.scope.connect().await?;
+    let (client, namespace) = args.scope.connect(None).await?;
     let reader = Reader::new(client);
     reader.check(namespace.as_deref()).await?;
     let port = args.port;

@@ -14,12 +14,12 @@ use crate::reporter::{confirm, say};
 /// Set up running machines over SSH.
 ///
 /// Checks all machines, and then runs the script of each one's machine config there (spec.machineConfig.format: Script). A machine
-/// that is set up stays as it is, except that it gets its agent if it lacks one. Uses the current kubeconfig, and your own ssh
-/// with its configuration. The user on the machines is root, or has sudo without a password.
+/// that is set up stays as it is, except that it gets its agent if it lacks one, and a worker without a Node joins
+/// again. Uses the current kubeconfig, and your own ssh with its configuration. The user on the machines is root, or has sudo.
 #[derive(Args)]
 pub(super) struct Deliver {
-    /// Name of a ControlPlane, or else of an EtcdCluster, or else of a NodePool.
-    name: String,
+    /// Name of a ControlPlane, or else of an EtcdCluster, or else of a NodePool. Default: the only cluster.
+    name: Option<String>,
 
     /// Machines of its spec. Default: all but spares.
     #[arg(value_name = "MACHINE")]
@@ -39,14 +39,15 @@ pub(super) struct Deliver {
     #[command(flatten)]
     ssh: SshConfig,
 
-    /// Namespace. Default: the current context's.
+    /// Namespace. Default: the current context's, or else the only one that fits.
     #[arg(short, long)]
     namespace: Option<String>,
 }
 
 pub(super) async fn deliver(args: Deliver) -> Result<(), Box<dyn Error>> {
-    let (client, namespace) = seed::connect(args.namespace).await?;
-    let inventory = Inventory::find(&client, &namespace, &args.name).await?;
+    let (client, namespace, name) =
+        seed::choose(args.name.as_deref(), args.namespace.as_deref()).await?;
+    let inventory = Inventory::find(&client, &namespace, &name).await?;
     let secrets = Api::namespaced(client, &namespace);
     let mut targets: Vec<Target> = Vec::new();
     for name in &args.machines {
@@ -74,9 +75,12 @@ pub(super) async fn deliver(args: Deliver) -> Result<(), Box<dyn Error>> {
     confirm("Connect to these, as root?", args.yes)?;
     let ssh = args.ssh.open()?;
     let delivery = Delivery::check(&ssh, &targets, &args.options).await?;
-    match args.check {
-        true => delivery.describe(),
-        false => delivery.run().await?,
+    if args.check {
+        delivery.describe();
+        return Ok(());
+    }
+    for host in delivery.run().await? {
+        inventory.rejoined(&secrets, host).await?;
     }
     Ok(())
 }

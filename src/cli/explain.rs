@@ -34,10 +34,10 @@ use crate::report::{Outcome, Summary, etcd_cluster, node_pool};
 /// have to act, as after a rollout that has failed, or when the object cannot be read.
 #[derive(Args)]
 pub(super) struct Explain {
-    /// Name of an EtcdCluster, of a ControlPlane, or of a NodePool.
-    name: String,
+    /// Name of an EtcdCluster, of a ControlPlane, or of a NodePool. Default: the only cluster.
+    name: Option<String>,
 
-    /// Namespace. Default: the current context's.
+    /// Namespace. Default: the current context's, or else the only one that fits.
     #[arg(short, long)]
     namespace: Option<String>,
 
@@ -50,8 +50,9 @@ pub(super) async fn explain(
     args: Explain,
     out: &mut impl Write,
 ) -> Result<ExitCode, Box<dyn Error>> {
-    let (client, namespace) = seed::connect(args.namespace).await?;
-    let name = &args.name;
+    let (client, namespace, name) =
+        seed::choose(args.name.as_deref(), args.namespace.as_deref()).await?;
+    let name = &name;
     let control_plane: Option<Arc<ControlPlane>> = seed::find(&client, &namespace, name).await?;
     let control_plane = control_plane.as_deref();
     let mut explained = Vec::new();

@@ -33,8 +33,8 @@ const TTL: Duration = Duration::from_secs(24 * 3600);
 /// token expires. Machines of a NodePool, and those in spec.machines of a ControlPlane, do not need it.
 #[derive(Args)]
 pub(super) struct JoinCommand {
-    /// Name of a ControlPlane.
-    name: String,
+    /// Name of a ControlPlane. Default: the only cluster.
+    name: Option<String>,
 
     /// A NodePool of that ControlPlane. The token is then valid for its spec.token.ttl instead of 24h.
     #[arg(long)]
@@ -45,7 +45,7 @@ pub(super) struct JoinCommand {
     #[arg(long, conflicts_with = "pool")]
     control_plane: bool,
 
-    /// Namespace. Default: the current context's.
+    /// Namespace. Default: the current context's, or else the only one that fits.
     #[arg(short, long)]
     namespace: Option<String>,
 }
@@ -79,21 +79,22 @@ pub(super) async fn join_command(
     out: &mut impl Write,
     hints: &mut impl Write,
 ) -> Result<(), Box<dyn Error>> {
-    let (client, namespace) = seed::connect(args.namespace.clone()).await?;
+    let (client, namespace, cluster) =
+        seed::choose(args.name.as_deref(), args.namespace.as_deref()).await?;
     let seed = Seed { client, namespace };
-    let object = seed.control_plane(&args.name).await?;
+    let object = seed.control_plane(&cluster).await?;
     let files = match args.control_plane {
-        true => Some(control_plane::files(&seed, &args.name, &object.spec).await?),
+        true => Some(control_plane::files(&seed, &cluster, &object.spec).await?),
         false => None,
     };
-    let ttl = seed.ttl(&args).await?;
-    let name = secret_names::ca(&args.name, Ca::Cluster);
+    let ttl = seed.ttl(&cluster, args.pool.as_deref()).await?;
+    let name = secret_names::ca(&cluster, Ca::Cluster);
     let ca = seed.secret(&name).await?.take(secret_names::CERTIFICATE)?;
     let pins = certificate_pins(&ca).ok_or_else(|| {
         let text = "it holds no PEM certificate".to_owned();
         JoinError::Unusable(name, text)
     })?;
-    let name = secret_names::kubeconfig(&args.name);
+    let name = secret_names::kubeconfig(&cluster);
     let kubeconfig = seed.secret(&name).await?.take(secret_names::VALUE)?;
     let (client, server) = administrator(&name, &kubeconfig)?;
 
@@ -189,18 +190,18 @@ impl Seed {
         self.found(what, found)
     }
 
-    async fn ttl(&self, args: &JoinCommand) -> Result<Duration, Box<dyn Error>> {
-        let Some(pool) = &args.pool else {
+    async fn ttl(&self, cluster: &str, pool: Option<&str>) -> Result<Duration, Box<dyn Error>> {
+        let Some(pool) = pool else {
             return Ok(TTL);
         };
         let api: Api<NodePool> = Api::namespaced(self.client.clone(), &self.namespace);
         let found = get_opt(&api, pool).await;
         let spec = self.found(format!("NodePool {pool:?}"), found)?.spec;
-        if spec.control_plane_ref.name != args.name {
+        if spec.control_plane_ref.name != cluster {
             return Err(Box::new(JoinError::OtherPool {
-                pool: pool.clone(),
+                pool: pool.to_owned(),
                 other: spec.control_plane_ref.name,
-                name: args.name.clone(),
+                name: cluster.to_owned(),
             }));
         }
         let ttl = spec.token.and_then(|token| token.ttl);

@@ -24,8 +24,8 @@ const TTL: [Duration; 2] = [Duration::from_secs(60), Duration::from_secs(8760 * 
 /// kubeconfig user`. Nobody can revoke a certificate, so keep --ttl short. A new user has no permissions until you bind a role.
 #[derive(Args)]
 pub(super) struct Kubeconfig {
-    /// Name of a ControlPlane.
-    name: String,
+    /// Name of a ControlPlane. Default: the only cluster.
+    name: Option<String>,
 
     /// Name of the user.
     #[arg(long, value_parser = subject)]
@@ -39,7 +39,7 @@ pub(super) struct Kubeconfig {
     #[arg(long, default_value = "8h", requires = "user", value_parser = ttl)]
     ttl: Duration,
 
-    /// Namespace. Default: the current context's.
+    /// Namespace. Default: the current context's, or else the only one that fits.
     #[arg(short, long)]
     namespace: Option<String>,
 }
@@ -61,16 +61,17 @@ pub(super) async fn kubeconfig(
     args: Kubeconfig,
     out: &mut impl Write,
 ) -> Result<(), Box<dyn Error>> {
-    let (client, namespace) = seed::connect(args.namespace).await?;
-    let object = seed::find::<ControlPlane>(&client, &namespace, &args.name).await?;
+    let (client, namespace, name) =
+        seed::choose(args.name.as_deref(), args.namespace.as_deref()).await?;
+    let object = seed::find::<ControlPlane>(&client, &namespace, &name).await?;
     let object = object.ok_or_else(|| {
-        let name = show(&args.name);
+        let name = show(&name);
         format!("there is no ControlPlane {name} in namespace {namespace:?}; give --namespace to look in another one")
     })?;
     let api = Api::namespaced(client, &namespace);
-    let mut access = Access::read(&api, &args.name).await?;
+    let mut access = Access::read(&api, &name).await?;
     if let Some(user) = args.user {
-        let name = secret_names::ca(&args.name, Ca::Cluster);
+        let name = secret_names::ca(&name, Ca::Cluster);
         let signer = signer(&name, &data(&api, &name).await?)?;
         let certificates = object.spec.certificates.as_ref();
         let algorithm = certificates

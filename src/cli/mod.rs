@@ -34,6 +34,7 @@ mod dashboard;
 mod deliver;
 mod diff;
 mod explain;
+mod help;
 pub mod import;
 mod init;
 mod join_command;
@@ -54,7 +55,7 @@ mod up;
 
 /// Highly available Kubernetes control planes on your own machines.
 #[derive(Parser)]
-#[command(name = "seedbed", version, about, max_term_width = 100)]
+#[command(name = "seedbed", version = crate::deliver::VERSION, about, max_term_width = 100)]
 pub struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -114,7 +115,7 @@ impl Command {
 /// Parses the command line and runs the command.
 pub fn run() -> ExitCode {
     let Cli { command, seed } = parse(std::env::args_os().collect());
-    crate::reporter::install(Rc::new(terminal::Terminal));
+    crate::reporter::install(Rc::new(terminal::Terminal::default()));
     let failure = match command {
         // Their exit code 1 has another meaning.
         Command::Diff(_) | Command::Status(_) | Command::Explain(_) | Command::Plan(_) => {
@@ -175,7 +176,7 @@ pub async fn run_over(
 }
 
 fn parse(mut words: Vec<OsString>) -> Cli {
-    let mut cli = Cli::command();
+    let mut cli = help::grouped(Cli::command());
     let program = words.first().map(Path::new).and_then(Path::file_name);
     if program.is_some_and(|name| name == "kubectl-seedbed") {
         cli = cli.bin_name("kubectl seedbed");

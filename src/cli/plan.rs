@@ -52,15 +52,14 @@ use crate::versions::{KUBELETS_BEHIND, images};
 #[derive(Args)]
 pub(super) struct Plan {
     /// Name of a ControlPlane, EtcdCluster or NodePool. If a NodePool has the name of its ControlPlane, both are shown.
-    /// Default with --file: all in the manifest, and the NodePools of its ControlPlanes.
-    #[arg(required_unless_present = "files")]
+    /// Default: the only cluster; with --file, all in the manifest, and the NodePools of its ControlPlanes.
     name: Option<String>,
 
     /// Manifest with the object as it is to be. Can be given several times; "-" reads standard input.
     #[arg(short, long = "file", alias = "filename", value_name = "FILE")]
     files: Vec<PathBuf>,
 
-    /// Namespace. Default: the current context's.
+    /// Namespace. Default: the current context's, or else the only one that fits.
     #[arg(short, long)]
     namespace: Option<String>,
 
@@ -74,10 +73,12 @@ pub(super) struct Plan {
 
 /// Prints the plan. The exit code is the highest of all objects shown.
 pub(super) async fn plan(args: Plan, out: &mut impl Write) -> Result<ExitCode, Box<dyn Error>> {
-    let (Some(name), []) = (&args.name, &args.files[..]) else {
+    if !args.files.is_empty() {
         return args.output.print(&of_manifest(&args).await?, out);
-    };
-    let (client, namespace) = seed::connect(args.namespace).await?;
+    }
+    let (client, namespace, name) =
+        seed::choose(args.name.as_deref(), args.namespace.as_deref()).await?;
+    let name = &name;
     let read = async || {
         let owner = seed::owner_of_machines(&client, &namespace, name).await?;
         let pool: Option<Arc<NodePool>> = seed::find(&client, &namespace, name).await?;

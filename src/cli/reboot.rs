@@ -15,6 +15,7 @@ use super::seed::{self, Owner};
 use crate::crd::{ControlPlane, EtcdCluster, NodePool, RolloutStrategy};
 use crate::domain::rfc3339;
 use crate::kube_ext::guarded::Guarded;
+use crate::reporter::confirm;
 use crate::runtime::clock::Clock;
 
 /// Reboot machines one after another, for example for a new kernel.
@@ -23,12 +24,16 @@ use crate::runtime::clock::Clock;
 /// any rollout. Uses the current kubeconfig.
 #[derive(Args)]
 pub(super) struct Reboot {
-    /// Name of a ControlPlane, or else of an EtcdCluster or a NodePool.
-    name: String,
+    /// Name of a ControlPlane, or else of an EtcdCluster or a NodePool. Default: the only cluster.
+    name: Option<String>,
 
-    /// Namespace. Default: the current context's.
+    /// Namespace. Default: the current context's, or else the only one that fits.
     #[arg(short, long)]
     namespace: Option<String>,
+
+    /// Do not ask. It only asks if NAME is left out.
+    #[arg(short, long)]
+    yes: bool,
 
     /// Only print the lines for a manifest in Git.
     #[arg(long)]
@@ -37,7 +42,7 @@ pub(super) struct Reboot {
 
 /// Requests the reboots, and prints how to follow them.
 pub(super) async fn reboot(args: Reboot, out: &mut impl Write) -> Result<(), Box<dyn Error>> {
-    let (name, after) = (&args.name, rfc3339(Clock::system().now()));
+    let after = rfc3339(Clock::system().now());
     if args.print {
         writeln!(
             out,
@@ -45,7 +50,11 @@ pub(super) async fn reboot(args: Reboot, out: &mut impl Write) -> Result<(), Box
         )?;
         return Ok(());
     }
-    let (client, namespace) = seed::connect(args.namespace).await?;
+    let (client, namespace, name) =
+        seed::choose(args.name.as_deref(), args.namespace.as_deref()).await?;
+    let name = &name;
+    let question = format!("Reboot the machines of {namespace}/{name}, one after another?");
+    confirm(&question, args.yes || args.name.is_some())?;
     let target = (&client, namespace.as_str(), name.as_str());
     let kind = match seed::owner_of_machines(&client, &namespace, name).await? {
         Some(Owner::ControlPlane(object)) => {

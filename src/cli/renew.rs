@@ -22,18 +22,19 @@ use crate::runtime::clock::Clock;
 /// certificates are renewed, and when without this command.
 #[derive(Args)]
 pub(super) struct Renew {
-    /// Name of a ControlPlane, or else of an EtcdCluster.
-    name: String,
+    /// Name of a ControlPlane, or else of an EtcdCluster. Default: the only cluster.
+    name: Option<String>,
 
-    /// Namespace. Default: the current context's.
+    /// Namespace. Default: the current context's, or else the only one that fits.
     #[arg(short, long)]
     namespace: Option<String>,
 }
 
 /// Requests the renewal, and prints how to follow it.
 pub(super) async fn renew(args: Renew, out: &mut impl Write) -> Result<(), Box<dyn Error>> {
-    let (client, namespace) = seed::connect(args.namespace).await?;
-    let name = &args.name;
+    let (client, namespace, name) =
+        seed::choose(args.name.as_deref(), args.namespace.as_deref()).await?;
+    let name = &name;
     let found = seed::required_owner(&client, &namespace, name).await?;
     let patch = Patch::Merge(request(&rfc3339(Clock::system().now())));
     let parameters = PatchParams::default();

@@ -56,7 +56,7 @@ pub(super) struct Report {
 }
 
 pub(super) async fn report(args: Report, out: &mut impl Write) -> Result<(), Box<dyn Error>> {
-    let (client, namespace) = args.scope.connect().await?;
+    let (client, namespace) = args.scope.connect(None).await?;
     let now = Clock::system().now();
     let mut bundle = Bundle::new(client)?;
     bundle

@@ -56,7 +56,7 @@ pub(super) struct Reset {
     #[command(flatten)]
     ssh: SshConfig,
 
-    /// Namespace. Default: the current context's.
+    /// Namespace. Default: the current context's, or else the only one that fits.
     #[arg(short, long)]
     namespace: Option<String>,
 }
@@ -65,7 +65,8 @@ pub(super) async fn reset(args: Reset) -> Result<(), Box<dyn Error>> {
     let (inventory, seed) = match args.file {
         Some(file) => (of_manifest(file, &args.name)?, None),
         None => {
-            let (client, namespace) = seed::connect(args.namespace).await?;
+            let (client, namespace) =
+                seed::locate(Some(&args.name), args.namespace.as_deref()).await?;
             let inventory = Inventory::find(&client, &namespace, &args.name).await?;
             let seed = Requests::new(client, &namespace, &inventory);
             (inventory, Some(seed))
@@ -89,7 +90,11 @@ pub(super) async fn reset(args: Reset) -> Result<(), Box<dyn Error>> {
     confirm_name(&warning, name, args.yes)?;
     // Before the cluster loses the machine.
     let ssh = args.ssh.open()?;
-    let session = deliver::identified(&ssh, host).await?;
+    let identity = match &seed {
+        Some(seed) => inventory.identity(&seed.secrets).await?,
+        None => None,
+    };
+    let session = deliver::identified(&ssh, host, identity).await?;
     if let Some(seed) = &seed {
         released(&inventory, seed, host, gives_up).await?;
     }

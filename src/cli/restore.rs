@@ -28,7 +28,7 @@ pub(super) struct Restore {
     #[arg(required_unless_present = "files", conflicts_with = "files")]
     name: Option<String>,
 
-    /// Namespace. Default: the current context's.
+    /// Namespace. Default: the current context's, or else the only one that fits.
     #[arg(short, long, conflicts_with = "files")]
     namespace: Option<String>,
 
@@ -87,7 +87,7 @@ pub(super) async fn restore(args: Restore, out: &mut impl Write) -> Result<()> {
         let message = "--backup and --identity need each other, unless --file is given\n";
         clap::Error::raw(clap::error::ErrorKind::MissingRequiredArgument, message).exit();
     }
-    let (client, namespace) = seed::connect(args.namespace.clone()).await?;
+    let (client, namespace) = seed::locate(Some(name), args.namespace.as_deref()).await?;
     let request = restore::Request {
         cluster: name,
         backup: args.backup.as_deref().zip(args.identity.as_deref()),

@@ -39,7 +39,7 @@ impl Choice {
 // No doc comment: clap would take it for the help of the command.
 #[derive(Args)]
 pub(super) struct Scope {
-    /// Namespace. Default: the current context's.
+    /// Namespace. Default: the current context's, or else the only one that fits.
     #[arg(short, long)]
     namespace: Option<String>,
 
@@ -49,9 +49,18 @@ pub(super) struct Scope {
 }
 
 impl Scope {
-    /// A client, and the namespace to look in. `None`: all of them.
-    pub(super) async fn connect(self) -> Result<(Client, Option<String>), ConnectError> {
-        let (client, namespace) = connect(self.namespace).await?;
+    /// A client, and the namespace to look in for the object with this name, or for all. `None`: all of them.
+    pub(super) async fn connect(
+        self,
+        name: Option<&str>,
+    ) -> Result<(Client, Option<String>), ConnectError> {
+        let (client, namespace) = locate(
+            name,
+            self.namespace
+                .as_deref()
+                .or(self.all_namespaces.then_some("")),
+        )
+        .await?;
         Ok((client, (!self.all_namespaces).then_some(namespace)))
     }
 }

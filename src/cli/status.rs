@@ -45,7 +45,7 @@ pub use render::{headline, render};
 /// Show the state of control planes, what happens next and what you have to do.
 ///
 /// With NAME, prints a tree of the control plane, its etcd, machines, workers, DNS and network, with details of
-/// everything unusual. Without NAME, lists the fleet: on a terminal as a table, with those that need you on top, and otherwise as one
+/// everything unusual. Without NAME, lists the fleet: on a terminal as a table, with those that need you on top, or as that tree if there is only one; and otherwise as one
 /// line per control plane.
 ///
 /// Exit code: 0 when everything is ready; 1 while Seedbed is working or waits for machines; 2 when you have to act (a
@@ -114,13 +114,26 @@ pub(super) async fn status(args: Status, out: &mut impl Write) -> Result<ExitCod
         let read = async || Box::pin(of_site(&site, &args.files)).await;
         return args.output.show(args.watch, read, out).await;
     }
-    let (client, namespace) = args.scope.connect().await?;
+    let (client, namespace) = args.scope.connect(args.name.as_deref()).await?;
     let (reader, namespace) = (Reader::new(client), namespace.as_deref());
+    let is_for_a_person = args.output.is_text() && io::stdout().is_terminal();
     let is_final_text = !args.watch && args.output.is_text();
     let read = async || match args.name.as_deref().zip(namespace) {
         Some((name, namespace)) => Box::pin(named(&reader, name, namespace)).await,
         None => {
             let fleet = reader.fleet(namespace).await?;
+            if let ([only], Some(namespace), true) =
+                (&fleet.clusters[..], namespace, is_for_a_person)
+                && fleet.overviews().len() == 1
+                && fleet.unreadable.is_empty()
+            {
+                return Box::pin(named(
+                    &reader,
+                    &only.view.control_plane.name_any(),
+                    namespace,
+                ))
+                .await;
+            }
             match fleet.is_empty() && is_final_text {
                 true => Err(nothing_in(namespace).into()),
                 false => Ok(listed(&fleet, namespace)),

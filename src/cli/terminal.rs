@@ -1,23 +1,86 @@
 //! Shows progress and asks questions on standard error.
 
-use std::io::{self, BufRead, Read, Write};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::io::{self, BufRead, IsTerminal, Read, Write};
+use std::time::Duration;
+
+use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
+use zeroize::Zeroizing;
 
 use crate::ops::printable;
 use crate::reporter::Reporter;
 
-pub(super) struct Terminal;
+const LINE: &str = "{spinner} {elapsed:>3} {prefix:.bold}: {wide_msg}";
+
+#[derive(Default)]
+pub(super) struct Terminal {
+    /// Hidden unless standard error is a terminal.
+    live: MultiProgress,
+    /// By what they are about.
+    lines: RefCell<BTreeMap<String, ProgressBar>>,
+}
+
+/// The answer to a question, which is not shown while it is typed.
+pub(super) fn ask_secret(question: &str) -> io::Result<Zeroizing<String>> {
+    if io::stdin().is_terminal() {
+        write!(io::stderr(), "{question} ")?;
+        return console::Term::stderr()
+            .read_secure_line()
+            .map(Zeroizing::new);
+    }
+    let mut line = Zeroizing::new(String::new());
+    io::stdin().lock().take(1024).read_line(&mut line)?;
+    Ok(Zeroizing::new(
+        line.trim_end_matches(['\r', '\n']).to_owned(),
+    ))
+}
 
 impl Reporter for Terminal {
+    fn is_attended(&self) -> bool {
+        io::stdin().is_terminal()
+    }
+
     fn say(&self, about: &str, text: &str) {
         // Nobody may be reading any more, which must not end what is under way.
-        let _ = writeln!(io::stderr(), "{about}: {text}");
+        let _ = self
+            .live
+            .suspend(|| writeln!(io::stderr(), "{about}: {text}"));
+    }
+
+    fn show(&self, about: &str, step: Option<&str>) {
+        let mut lines = self.lines.borrow_mut();
+        let Some(step) = step else {
+            if let Some(line) = lines.remove(about) {
+                line.finish_and_clear();
+                self.live.remove(&line);
+            }
+            return;
+        };
+        let line = lines.entry(about.to_owned()).or_insert_with(|| {
+            let style = ProgressStyle::with_template(LINE)
+                .unwrap_or_else(|_| ProgressStyle::default_spinner());
+            self.live.add(
+                ProgressBar::new_spinner()
+                    .with_style(style)
+                    .with_prefix(about.to_owned()),
+            )
+        });
+        if !self.live.is_hidden() {
+            line.enable_steady_tick(Duration::from_millis(200));
+        } else if line.message() != step {
+            self.say(about, step);
+        }
+        line.set_message(step.to_owned());
     }
 
     fn ask(&self, question: &str) -> io::Result<String> {
-        write!(io::stderr(), "{} ", printable(question))?;
-        let mut answer = String::new();
-        io::stdin().lock().take(1024).read_line(&mut answer)?;
-        Ok(answer.trim().to_owned())
+        self.live.suspend(|| {
+            write!(io::stderr(), "{} ", printable(question))?;
+            let mut answer = String::new();
+            io::stdin().lock().take(1024).read_line(&mut answer)?;
+            Ok(answer.trim().to_owned())
+        })
     }
 
     /// Tests interrupt a debug build after each step in turn: it stops after the first one that a file does not list yet.

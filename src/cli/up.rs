@@ -7,8 +7,10 @@ use clap::Args;
 
 use super::args::{Files, SiteArgs};
 use crate::deliver::Options;
+use crate::ops::Result;
 use crate::ops::identity::Recipient;
-use crate::ops::{self, Result};
+use crate::ops::seed::Run;
+use crate::ops::up::{self, Request};
 
 /// Make a cluster that manages itself, from servers with SSH.
 ///
@@ -16,7 +18,7 @@ use crate::ops::{self, Result};
 /// for Seedbed: the machines make its image from this binary.
 ///
 /// You can interrupt it, and run it again at any time. It then applies FILE, sets up new machines, and gives the cluster this
-/// build of Seedbed, unless Helm has taken the installation over.
+/// build of Seedbed, unless the cluster has a newer one or Helm has taken the installation over.
 #[derive(Args)]
 pub(super) struct Up {
     #[command(flatten)]
@@ -32,6 +34,14 @@ pub(super) struct Up {
     #[arg(long, value_name = "FILE")]
     identity: Option<PathBuf>,
 
+    /// Run all checks, and show what would change. Changes nothing.
+    #[arg(long)]
+    check: bool,
+
+    /// Do not ask before machines that have left FILE are removed.
+    #[arg(short, long)]
+    yes: bool,
+
     #[command(flatten)]
     options: Options,
 
@@ -41,10 +51,19 @@ pub(super) struct Up {
 
 pub(super) async fn up(args: Up, out: &mut impl Write) -> Result<()> {
     let site = args.site.open(&args.manifests.files, args.identity)?;
-    Box::pin(ops::up::up(&site, &args.recipients, &args.options)).await?;
-    Ok(write!(
-        out,
-        "{}",
-        site.state.summary(site.name(), site.namespace())
-    )?)
+    let run = if args.check { Run::Dry } else { Run::Real };
+    let request = Request {
+        recipients: &args.recipients,
+        options: &args.options,
+        run,
+        has_agreed: args.yes,
+    };
+    Box::pin(up::up(&site, &request)).await?;
+    if args.check {
+        return Ok(writeln!(
+            out,
+            "All checks have passed. Nothing was changed."
+        )?);
+    }
+    Ok(write!(out, "{}", site.state.summary(site.name()))?)
 }

@@ -32,6 +32,10 @@ pub(crate) enum Check {
     ResolvConf,
     Firewall,
     VirtualIp,
+    Network,
+    Downloads,
+    Images,
+    Leftovers,
 }
 
 /// What is wrong with a machine, and the fix.
@@ -73,10 +77,21 @@ const DISK: u64 = 2 << 20;
 /// By default, a kubelet evicts pods while less than this share of its disk is free.
 const EVICTION_PERCENT: u64 = 15;
 
+pub(crate) const READ_ONLY_USR: &str = "its /usr is read-only, so nothing can be installed; add containerd and the kubelet with a system \
+                                        extension, or boot it with machineConfig.format: Ignition";
+
 pub(super) fn stage(target: &Target, facts: &Facts) -> Stage {
     match (facts.one("identity"), facts.one("progress")) {
         (Some(found), _) if found != target.needs.identity.sha256 => Stage::OtherCluster,
         _ if facts.is("delivering") => Stage::UnderWay,
+        // `up` was interrupted while it erased a founder that never ran.
+        (None, Some(_))
+            if facts
+                .one("founding")
+                .is_some_and(|it| it.starts_with(&target.needs.identity.sha256)) =>
+        {
+            Stage::UnderWay
+        }
         (_, Some("preparing")) => Stage::UnderWay,
         (Some(_), Some("begun")) => Stage::Failed,
         (Some(_), _) => Stage::Done,
@@ -115,7 +130,10 @@ pub(super) fn check(
                             all commands once more";
                 machine.note(None, false, text);
             }
-            Stage::Blank => machine.has_room(any_runs),
+            Stage::Blank => {
+                machine.has_room(any_runs);
+                machine.leftovers();
+            }
             Stage::UnderWay | Stage::Failed => {}
         }
         machine.system();
@@ -180,7 +198,7 @@ impl Machine<'_> {
             twins.find(|(_, other)| id.is_some() && other.one("machine-id") == id)
         {
             let text = format!(
-                "has the machine ID of {}; correct ssh.destination, or on a clone run: rm /etc/machine-id && systemd-machine-id-setup",
+                "has the machine ID of {}; correct ssh.destination, or on a clone run: rm -f /etc/machine-id /var/lib/dbus/machine-id && systemd-machine-id-setup",
                 twin.host.name
             );
             self.fail(Check::MachineId, text);
@@ -250,6 +268,41 @@ impl Machine<'_> {
         }
     }
 
+    /// What earlier uses of the machine have left, and its script would not put right.
+    fn leftovers(&mut self) {
+        let (facts, needs) = (self.facts, &self.target.needs);
+        if let Some(path) = facts
+            .one("etcd-data")
+            .filter(|_| needs.ports.contains(&2380) && !needs.joins)
+        {
+            self.fail(Check::Leftovers, format!("has the data of an earlier etcd; if nothing needs it, run: mv {path} {path}.old"));
+        }
+        if let Some(file) = facts
+            .one("cni")
+            .filter(|_| !self.target.network.has_plugin())
+        {
+            let text = format!(
+                "has {}, which may win over the network plugin that you install; remove it if it is an old one",
+                show(file)
+            );
+            self.note(Some(Check::Leftovers), true, text);
+        }
+        if let Some(root) = facts
+            .one("containerd-root")
+            .filter(|_| needs.configures_containerd)
+        {
+            let text = format!(
+                "its containerd keeps its data in {}, and would get settings that do not; mount that at /var/lib/containerd and remove \
+                 the setting, or give your own /etc/containerd/config.toml in spec.machineConfig.files",
+                show(root)
+            );
+            self.fail(Check::Leftovers, text);
+        }
+        if facts.is("read-only-usr") && needs.installs && !facts.is("kubelet") {
+            self.fail(Check::Programs, READ_ONLY_USR);
+        }
+    }
+
     fn system(&mut self) {
         let (facts, needs) = (self.facts, &self.target.needs);
         if !facts.is("systemd") {
@@ -287,7 +340,7 @@ impl Machine<'_> {
                 "its kernel lacks {}; install the kernel's extra modules, or reboot if the kernel was just upgraded",
                 show(module)
             );
-            if module == "vxlan" && !self.target.uses_vxlan {
+            if module == "vxlan" && !self.target.network.uses_vxlan {
                 self.note(Some(Check::Modules), true, text + ". Flannel needs it");
             } else {
                 self.lacks(Check::Modules, text);
@@ -329,8 +382,8 @@ impl Machine<'_> {
         const INSTALL: &str = "install it, or set spec.machineConfig.installation: {}";
         match facts.release("containerd") {
             Some((..2, _)) if needs.configures_containerd => {
-                let text = "has containerd 1, and gets settings for containerd 2; upgrade it, or remove its package and set \
-                            spec.machineConfig.installation: {}";
+                let text = "has containerd 1, and gets settings for containerd 2; upgrade it, or let spec.machineConfig.installation \
+                            install that after: apt-get remove containerd containerd.io, or dnf remove containerd.io";
                 self.lacks(Check::Containerd, text);
             }
             None if !(facts.is("socket") || needs.installs && needs.configures_containerd) => {
@@ -373,13 +426,6 @@ impl Machine<'_> {
                 "the kubelet's resolv.conf is missing or names this machine itself; set resolvConf to {other}"
             );
             self.lacks(Check::ResolvConf, text);
-        }
-        if let Some(firewall) = facts.one("firewall") {
-            let text = format!(
-                "runs {}; open the ports that docs/networking.md lists",
-                show(firewall)
-            );
-            self.note(Some(Check::Firewall), true, text);
         }
         let mut addresses = facts.addresses();
         if addresses.any(|(own, is_leased)| is_leased && Some(own.addr()) == host.address) {

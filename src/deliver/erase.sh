@@ -53,6 +53,11 @@ done
 for folder; do [ ! -d "$folder" ] || find "$folder/" -xdev -mindepth 1 -delete; done
 rmdir "$data"/member "$data"/member.* 2>/dev/null || true
 rm -f /etc/systemd/system/kubelet.service.d/*seedbed*.conf /etc/cni/net.d/10-seedbed.conflist /run/cluster-api/bootstrap-success.complete
+# The first file there decides the network of the next cluster's pods.
+for file in /etc/cni/net.d/*; do
+    [ ! -e "$file" ] || { mkdir -p /var/lib/seedbed-replaced/etc/cni/net.d && mv -f "$file" /var/lib/seedbed-replaced/etc/cni/net.d; }
+done
+rm -rf /var/lib/cni/networks
 # They have addresses out of the old Node's range.
 for link in cni0 flannel.1 flannel-v6.1; do ip link delete $link 2>/dev/null || true; done
 systemctl daemon-reload

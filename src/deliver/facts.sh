@@ -27,9 +27,17 @@ ip -o address show | awk '{ sub("/.*", "", $4); print $4 }' | each own
 { ip route get 192.0.2.1 || ip route get 2001:db8::1; } | sed -n 's/.* src \([^ ]*\).*/\1/p' | each source
 cat /proc/net/tcp /proc/net/tcp6 | awk '$4 == "0A" { sub(".*:", "", $2); print $2 }' | sort -u | each port
 
+ip -o route show | awk '$1 ~ /\// && !/ dev (cni|flannel|cali|cilium|tunl|vxlan)/ && !/^blackhole/ { print $1 }' | head -n 64 | each route
+sed -n 's/^\(export \)\{0,1\}https_proxy=//Ip' /etc/environment | tr -d "\"'" | each proxy
+[ -w /usr/bin ] || fact read-only-usr yes
+
 for program in ip curl wget tar gzip ctr runc; do ! has $program || fact program $program; done
 [ ! -e /usr/bin/kubelet ] || fact kubelet "$(/usr/bin/kubelet --version | cut -d' ' -f2)"
 ! has containerd || fact containerd "$(containerd --version | cut -d' ' -f3)"
+[ ! -d /opt/cni/bin ] || (cd /opt/cni/bin && ls bridge host-local loopback portmap >/dev/null && fact program cni_plugins)
+sed -n "s/^root *= *[\"']\([^\"']*\).*/\1/p" /etc/containerd/config.toml | grep -vx /var/lib/containerd | each containerd-root
+for file in /etc/cni/net.d/*.conf /etc/cni/net.d/*.conflist /etc/cni/net.d/*.json; do [ ! -e "$file" ] || fact cni "$file"; done
+[ ! -d /var/lib/etcd/member ] || fact etcd-data /var/lib/etcd/member
 for socket in /run/containerd/containerd.sock /var/run/crio/crio.sock /var/run/cri-dockerd.sock; do
     [ ! -S $socket ] || fact socket $socket
 done
@@ -42,15 +50,14 @@ if [ -e "$3" ]; then awk '$1 == "nameserver" { print $2 }' "$3" | each nameserve
 for folder in /etc/ca-certificates /etc/pki/ca-trust /etc/pki/tls/certs /usr/local/share/ca-certificates /usr/share/ca-certificates; do
     [ ! -d $folder ] || fact ca-directory $folder
 done
-! systemctl is-active -q firewalld || fact firewall firewalld
-! ufw status | grep -q 'Status: active' || fact firewall ufw
 
 [ ! -e "$1" ] || fact identity "$(sed '/^-----END/q' "$1" | sha256sum | head -c 64)"
 [ ! -e "$2" ] || fact progress "$(cat "$2")"
+[ ! -e "${2%/*}/founding" ] || fact founding "$(cat "${2%/*}/founding")"
 for file in /etc/kubernetes/kubelet.conf /etc/kubernetes/manifests/*; do [ ! -e "$file" ] || fact kubernetes "$file"; done
 [ ! -e /etc/kubernetes/manifests/seedbed-agent.yaml ] || fact agent yes
 ! systemctl is-active -q seedbed-deliver || fact delivering yes
-[ ! -S /run/containerd/containerd.sock ] || timeout 20 ctr -n k8s.io images list -q | grep '^seedbed\.invalid/' | each image
+[ ! -S /run/containerd/containerd.sock ] || timeout 20 ctr -n k8s.io images list -q | grep -v 'sha256:' | sort -r | head -n 1000 | each image
 
 # Whoever has the address answers ARP or neighbour discovery, even if it drops everything else.
 if [ "$4" ] && [ ! -e "$1" ]; then

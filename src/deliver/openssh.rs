@@ -1,8 +1,8 @@
 //! Runs scripts as root with the system's `ssh`, so that the user's keys, jump hosts and known hosts apply as they are.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File};
-use std::io;
+use std::fs::File;
+use std::io::{self, Read};
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -17,10 +17,11 @@ use futures::{StreamExt, TryStreamExt};
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::process::{Child, Command};
+use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
+use zeroize::Zeroizing;
 
 use super::ssh::{LONGEST, Script, SshError, Transport};
 use crate::controllers::{Dialer, Network};
@@ -29,7 +30,16 @@ use crate::domain::{HostPort, sha256_hex, shell_word, show, untrusted};
 /// The only command line that a login shell gets to see. It is the same in every shell, and its argument is base64.
 const AS_ROOT: &str = "sh -c 's=$(echo \"$1\" | base64 -d); [ \"$(id -u)\" = 0 ] && exec sh -c \"$s\"; \
                        sudo -n true 2>/dev/null || exit 77; exec sudo -n sh -c \"$s\"' sh";
+/// The same with sudo's password as the first line of the input. A sudo that does not ask must not pass it on to the script, and
+/// one that refuses it must not take the rest for further attempts.
+const WITH_PASSWORD: &str = "sh -c 's=$(echo \"$1\" | base64 -d); IFS= read -r p; [ \"$(id -u)\" = 0 ] && exec sh -c \"$s\"; \
+                             sudo -nk sh -c : 2>/dev/null && exec sudo -n sh -c \"$s\"; \
+                             printf \"%s\\n\" \"$p\" | sudo -Sk sh -c : 2>/dev/null || exit 78; \
+                             { printf \"%s\\n\" \"$p\"; exec cat; } | sudo -Sk -p \"\" sh -c \"$s\"' sh";
 const NO_ROOT: i32 = 77;
+const WRONG_PASSWORD: i32 = 78;
+/// The line after which the output is the script's. A login shell may print anything before.
+const BEGIN: &str = "#seedbed";
 /// The exit code of `ssh` itself.
 const BROKEN: i32 = 255;
 
@@ -57,6 +67,7 @@ const PIECE_BYTES: u64 = 256 << 10;
 pub(crate) struct OpenSsh {
     config: Option<PathBuf>,
     sockets: TempDir,
+    sudo_password: Option<Zeroizing<String>>,
     logins: Semaphore,
     connected: Mutex<BTreeSet<String>>,
     /// By destination and target.
@@ -71,15 +82,28 @@ struct Link {
     config: Option<PathBuf>,
     socket: PathBuf,
     destination: String,
+    sudo_password: Option<Zeroizing<String>>,
+}
+
+/// `ssh` takes a port only in a URL. An address with several colons has none.
+fn with_port(destination: &str) -> String {
+    match destination.split_once(':') {
+        Some((_, port)) if port.parse::<u16>().is_ok() => format!("ssh://{destination}"),
+        _ => destination.to_owned(),
+    }
 }
 
 impl OpenSsh {
     /// `config` replaces the user's configuration file.
-    pub(crate) fn new(config: Option<&Path>) -> io::Result<Self> {
+    pub(crate) fn new(
+        config: Option<&Path>,
+        sudo_password: Option<Zeroizing<String>>,
+    ) -> io::Result<Self> {
         Ok(Self {
             config: config.map(Path::to_owned),
             // The path of a socket has to be short.
             sockets: TempDir::with_prefix_in("seedbed-", "/tmp")?,
+            sudo_password,
             logins: Semaphore::new(AT_ONCE),
             connected: Mutex::default(),
             tunnels: tokio::sync::Mutex::default(),
@@ -90,7 +114,8 @@ impl OpenSsh {
         Link {
             config: self.config.clone(),
             socket: self.sockets.path().join(&sha256_hex(destination)[..16]),
-            destination: destination.to_owned(),
+            destination: with_port(destination),
+            sudo_password: self.sudo_password.clone(),
         }
     }
 }
@@ -121,15 +146,21 @@ impl Transport for OpenSsh {
         script: Script<'_>,
         take: &mut (dyn FnMut(String) + Send),
     ) -> Result<(), SshError> {
-        let mut child = self.link(destination).start(script)?;
-        let pipes = (child.stdin.take(), child.stdout.take(), child.stderr.take());
-        let (Some(mut stdin), Some(stdout), Some(mut stderr)) = pipes else {
-            return Err(io::Error::other("ssh has no pipes").into());
-        };
+        let link = self.link(destination);
+        if !link.socket.exists() {
+            // Many connections may have ended together.
+            let _turn = self.logins.acquire().await;
+            link.log_in(false)
+                .await
+                .map_err(|error| SshError::Lost(error.to_string()))?;
+        }
+        let (mut child, mut stdin, stdout) = link.start(script).await?;
+        let mut stderr = child.stderr.take().ok_or_else(no_pipes)?;
         // A script that ends early says why.
         let writing = async move { drop(stdin.write_all(script.input).await) };
         let reading = async {
             let (mut stdout, mut line) = (BufReader::new(stdout.take(OUTPUT_BYTES)), Vec::new());
+            let greeting = skip_greeting(&mut stdout).await;
             while let Ok(1..) = (&mut stdout)
                 .take(LINE_BYTES)
                 .read_until(b'\n', &mut line)
@@ -138,41 +169,49 @@ impl Transport for OpenSsh {
                 take(String::from_utf8_lossy(line.trim_ascii_end()).into_owned());
                 line.clear();
             }
+            greeting.err()
         };
         let mut said = Vec::new();
         let hearing = async {
             let _ = (&mut stderr).take(LINE_BYTES).read_to_end(&mut said).await;
             let _ = tokio::io::copy(&mut stderr, &mut tokio::io::sink()).await;
         };
-        let all = async { tokio::join!(writing, reading, hearing, child.wait()).3 };
-        let status = timeout(LONGEST, all).await.map_err(|_| SshError::Slow)??;
-        let said = untrusted(&String::from_utf8_lossy(said.trim_ascii()), 1024);
-        match status.code() {
-            Some(0) => Ok(()),
+        let all = async { tokio::join!(writing, reading, hearing, child.wait()) };
+        let ((), instead, (), status) = timeout(LONGEST, all).await.map_err(|_| SshError::Slow)?;
+        let said = instead.clone().unwrap_or_default() + &String::from_utf8_lossy(&said);
+        let said = untrusted(said.trim(), 1024);
+        match status?.code() {
+            Some(0) if instead.is_none() => Ok(()),
             Some(NO_ROOT) => Err(SshError::NoRoot),
+            Some(WRONG_PASSWORD) => Err(SshError::WrongPassword),
             Some(BROKEN) | None => Err(SshError::Lost(said)),
             Some(_) => Err(SshError::Failed(said)),
         }
     }
 
     fn read(&self, destination: &str, path: &str) -> BoxStream<'static, io::Result<Bytes>> {
-        let next = async |mut child: Child| {
-            let mut piece = Vec::new();
-            if let Some(stdout) = &mut child.stdout {
-                stdout.take(PIECE_BYTES).read_to_end(&mut piece).await?;
-            }
-            Ok((!piece.is_empty()).then(|| (piece.into(), child)))
+        let (link, path) = (self.link(destination), path.to_owned());
+        let started = async move {
+            let (child, _, stdout) = link
+                .start(Script {
+                    text: r#"cat -- "$1""#,
+                    arguments: &[&path],
+                    input: &[],
+                })
+                .await?;
+            let mut stdout = BufReader::new(stdout);
+            skip_greeting(&mut stdout).await.map_err(io::Error::other)?;
+            let next = async |(child, mut stdout): (Child, BufReader<ChildStdout>)| {
+                let mut piece = Vec::new();
+                (&mut stdout)
+                    .take(PIECE_BYTES)
+                    .read_to_end(&mut piece)
+                    .await?;
+                Ok((!piece.is_empty()).then(|| (piece.into(), (child, stdout))))
+            };
+            io::Result::Ok(stream::try_unfold((child, stdout), next))
         };
-        let script = Script {
-            text: r#"cat -- "$1""#,
-            arguments: &[path],
-            input: &[],
-        };
-        let started = stream::iter([self.link(destination).start(script)]);
-        started
-            .map_ok(move |child| stream::try_unfold(child, next))
-            .try_flatten()
-            .boxed()
+        stream::once(started).try_flatten().boxed()
     }
 
     async fn tunnel(&self, destination: &str, to: &HostPort) -> io::Result<HostPort> {
@@ -237,49 +276,97 @@ impl Link {
     }
 
     async fn log_in(&self, may_prompt: bool) -> Result<(), SshError> {
-        let failed = |why| SshError::Connect(self.destination.clone(), why);
         let quiet = ["-o", "BatchMode=yes", "-o", "ConnectTimeout=10"];
         let mut ssh = self.command(if may_prompt { &[] } else { &quiet });
-        ssh.arg("true").stdin(Stdio::null()).stdout(Stdio::null());
-        // Not a pipe: the process that keeps the connection would hold that open.
-        let log = self.socket.with_extension("log");
+        // Not a pipe: the process that keeps the connection would hold that open. Cloud images answer root with a hint.
+        let path = self.socket.with_extension("log");
+        let log = File::create(&path)?;
+        ssh.arg("true")
+            .stdin(Stdio::null())
+            .stdout(log.try_clone()?);
         if !may_prompt {
-            ssh.stderr(File::create(&log)?);
+            ssh.stderr(log);
         }
         if ssh.status().await?.success() {
             return Ok(());
-        } else if may_prompt {
-            return Err(failed("see ssh's error above".to_owned()));
         }
-        let said = String::from_utf8_lossy(&fs::read(log)?).into_owned();
-        if said.contains("Permission denied") || said.contains("Host key verification failed") {
+        let mut said = Vec::new();
+        File::open(path)?.take(LINE_BYTES).read_to_end(&mut said)?;
+        let said = String::from_utf8_lossy(&said);
+        if !may_prompt
+            && (said.contains("Permission denied") || said.contains("Host key verification failed"))
+        {
             return Err(SshError::Prompt);
         }
-        Err(failed(untrusted(
-            said.lines().next().unwrap_or_default(),
-            200,
-        )))
+        let why = said.lines().find(|line| {
+            !line.trim().is_empty() && !line.starts_with("Warning: Permanently added")
+        });
+        Err(SshError::Connect(
+            self.destination.clone(),
+            untrusted(why.unwrap_or("see ssh's error above"), 200),
+        ))
     }
 
-    /// Starts a script as root, with pipes.
-    fn start(&self, script: Script<'_>) -> io::Result<Child> {
+    /// Starts a script as root. Its input is still to be written.
+    async fn start(&self, script: Script<'_>) -> io::Result<(Child, ChildStdin, ChildStdout)> {
         let words: Vec<String> = script
             .arguments
             .iter()
             .map(|word| shell_word(word))
             .collect();
         let text = format!(
-            "export LC_ALL=C PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin\nset -- {}\n{}",
+            "export LC_ALL=C PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin\nprintf '\\n{BEGIN}\\n'\nset -- {}\n{}",
             words.join(" "),
             script.text
         );
+        let as_root = self
+            .sudo_password
+            .as_ref()
+            .map_or(AS_ROOT, |_| WITH_PASSWORD);
         let mut ssh = self.command(&["-o", "BatchMode=yes"]);
-        ssh.arg(format!("{AS_ROOT} {}", STANDARD.encode(text)));
+        ssh.arg(format!("{as_root} {}", STANDARD.encode(text)));
         ssh.stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());
-        ssh.kill_on_drop(true).spawn()
+        let mut child = ssh.kill_on_drop(true).spawn()?;
+        let (mut stdin, stdout) = child
+            .stdin
+            .take()
+            .zip(child.stdout.take())
+            .ok_or_else(no_pipes)?;
+        for part in self
+            .sudo_password
+            .iter()
+            .flat_map(|password| [password.as_bytes(), b"\n"])
+        {
+            // If ssh has ended, its exit code says why.
+            let _ = stdin.write_all(part).await;
+        }
+        Ok((child, stdin, stdout))
     }
+}
+
+fn no_pipes() -> io::Error {
+    io::Error::other("ssh has no pipes")
+}
+
+/// Reads up to the script's own output. If that never begins, the error has the start of what came instead.
+async fn skip_greeting(output: &mut (impl AsyncBufReadExt + Unpin)) -> Result<(), String> {
+    let (mut output, mut greeting, mut line) =
+        (output.take(OUTPUT_BYTES), String::new(), Vec::new());
+    while let Ok(1..) = (&mut output)
+        .take(LINE_BYTES)
+        .read_until(b'\n', &mut line)
+        .await
+    {
+        if line.trim_ascii_end() == BEGIN.as_bytes() {
+            return Ok(());
+        } else if greeting.len() < 1024 {
+            greeting += &String::from_utf8_lossy(&line);
+        }
+        line.clear();
+    }
+    Err(greeting)
 }
 
 /// Copies between a connection and `ssh -W`, until either ends.
@@ -293,5 +380,31 @@ async fn forward(mut stream: TcpStream, mut ssh: Command) -> Option<u64> {
     tokio::select! {
         copied = tokio::io::copy(&mut reader, &mut to) => copied.ok(),
         copied = tokio::io::copy(&mut from, &mut writer) => copied.ok(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_port_makes_a_url_and_an_ipv6_address_does_not() {
+        assert_eq!(with_port("me@host:2222"), "ssh://me@host:2222");
+        for same in ["me@host", "me@fd00::22", "ssh://me@host:2222"] {
+            assert_eq!(with_port(same), same);
+        }
+    }
+
+    #[tokio::test]
+    async fn what_a_login_shell_prints_is_no_output_of_the_script() {
+        let mut output = &b"no line feed\n#seedbed\n@time 1\n"[..];
+        assert_eq!(
+            (skip_greeting(&mut output).await, output),
+            (Ok(()), &b"@time 1\n"[..])
+        );
+        assert_eq!(
+            skip_greeting(&mut &b"log in as ubuntu\n"[..]).await,
+            Err("log in as ubuntu\n".to_owned())
+        );
     }
 }

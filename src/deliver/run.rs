@@ -7,7 +7,10 @@ use tokio::time::sleep;
 
 use super::{Program, Script, Session, SshError, say};
 use crate::domain::{sha256_hex, untrusted};
+use crate::reporter::Progress;
 
+/// Takes a folder and a SHA-256.
+const HAS: &str = r#"[ ! -e "$1/$2" ] || echo yes"#;
 /// Takes a folder and the SHA-256 of standard input, which becomes the name of the file once that is whole.
 const UPLOAD: &str = r#"umask 077 && mkdir -p "$1" && trap 'rm -f "$1/$$"' EXIT && cat >"$1/$$" || exit
 [ "$(sha256sum <"$1/$$" | head -c 64)" = "$2" ] || { echo "the upload is damaged" >&2; exit 1; }
@@ -23,38 +26,60 @@ const PAUSE: Duration = Duration::from_secs(5);
 /// Lines that an error shows.
 const LAST_LINES: usize = 12;
 
-/// Runs `script`, and then imports the image of `program`. Returns why that has failed, for people.
+/// How a script begins what it has to tell the user, beside its steps.
+const NOTES: [&str; 3] = ["replacing ", "unmasking ", "warning: "];
+
+/// Sends Seedbed's binary, unless an earlier run has.
+pub(super) async fn send(
+    session: &Session,
+    progress: &Progress<'_>,
+    program: &Program,
+) -> Result<(), SshError> {
+    let (name, place) = (progress.0, [PROGRAMS, &program.sha256]);
+    if patiently(name, async || session.run(HAS, &place, &[]).await)
+        .await?
+        .is_empty()
+    {
+        progress.show("sending Seedbed");
+        patiently(name, async || {
+            session.run(UPLOAD, &place, &program.bytes).await
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+/// Runs `script` with an `argument`, and then imports the image of `program`. Returns why that has failed, for people.
 pub(super) async fn run(
     session: &Session,
     name: &str,
     script: &str,
     program: Option<&Program>,
-    again: bool,
+    argument: &str,
 ) -> Result<(), String> {
     let (hash, mut last) = (sha256_hex(script), VecDeque::new());
+    let progress = Progress(name);
     let all = async {
-        let upload = async |folder, hash: &str, bytes: &[u8]| {
-            patiently(name, async || {
-                session.run(UPLOAD, &[folder, hash], bytes).await
-            })
-            .await
-        };
         if let Some(program) = program {
-            say(name, "sending Seedbed");
-            upload(PROGRAMS, &program.sha256, &program.bytes).await?;
+            send(session, &progress, program).await?;
         }
-        upload(SCRIPTS, &hash, script.as_bytes()).await?;
+        patiently(name, async || {
+            session
+                .run(UPLOAD, &[SCRIPTS, &hash], script.as_bytes())
+                .await
+        })
+        .await?;
         let (script, mut seen) = (format!("{SCRIPTS}/{hash}"), 0_usize);
         let binary = program.map(|program| format!("{PROGRAMS}/{}", program.sha256));
         let image = program.map_or("", |program| &program.image);
         let follow = async || {
-            let (again, next) = (if again { "again" } else { "" }, (seen + 1).to_string());
+            let next = (seen + 1).to_string();
             let binary = binary.as_deref().unwrap_or_default();
             let arguments = [
                 &next,
                 include_str!("unit.sh"),
                 &script,
-                again,
+                argument,
                 binary,
                 image,
             ];
@@ -64,7 +89,14 @@ pub(super) async fn run(
                 };
                 seen += 1;
                 line.strip_prefix("seedbed: ")
-                    .inspect(|step| say(name, step));
+                    .filter(|step| *step != "this machine is set up")
+                    .inspect(|step| {
+                        if NOTES.iter().any(|start| step.starts_with(start)) {
+                            say(name, step);
+                        } else {
+                            progress.show(step);
+                        }
+                    });
                 last.push_back(untrusted(line, 300));
                 last.drain(..last.len().saturating_sub(LAST_LINES));
             };
@@ -82,7 +114,7 @@ pub(super) async fn run(
         patiently(name, follow).await
     };
     let done = all.await;
-    done.map(|()| say(name, "is set up")).map_err(|error| {
+    done.map_err(|error| {
         let lines: String = last.iter().flat_map(|line| ["\n    ", line]).collect();
         format!("{name}: {error}{lines}")
     })

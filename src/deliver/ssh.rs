@@ -39,10 +39,10 @@ pub enum SshError {
     Prompt,
     #[error("the connection is lost: {0}")]
     Lost(String),
-    #[error(
-        "sudo is missing or asks for a password; log in as root, or give the user NOPASSWD in /etc/sudoers.d"
-    )]
+    #[error("sudo is missing or asks for a password; add --ask-sudo-password, or log in as root")]
     NoRoot,
+    #[error("sudo refuses the password, or this user; check both, or log in as root")]
+    WrongPassword,
     #[error("timed out after {} minutes", LONGEST.as_secs() / 60)]
     Slow,
     #[error("{0}")]

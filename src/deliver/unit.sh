@@ -15,9 +15,11 @@ import_image() {
     ldd "$files/usr/local/bin/seedbed" 2>/dev/null | grep -o '/[^ :]*' | grep -v "^$root" | while read -r library; do
         install -D -m 755 "$library" "$files$library"
     done
-    for cas in /etc/pki/tls/certs/ca-bundle.crt /etc/ssl/certs/ca-certificates.crt; do
+    for cas in /etc/ssl/ca-bundle.pem /etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem /etc/pki/tls/certs/ca-bundle.crt \
+        /etc/ssl/certs/ca-certificates.crt; do
         [ ! -e $cas ] || install -D -m 644 $cas "$files/etc/ssl/certs/ca-certificates.crt"
     done
+    [ -e "$files/etc/ssl/certs" ] || echo "seedbed: warning: it has no public CAs, so backups over HTTPS would fail; install ca-certificates"
     chroot "$files" /usr/local/bin/seedbed --version
     cd "$root"
     tar -cf layer.tar -C files .
@@ -25,8 +27,11 @@ import_image() {
     printf '{"architecture":"%s","os":"linux","config":{"User":"65532:65532","Entrypoint":["/usr/local/bin/seedbed"]},%s}' \
         $arch "\"rootfs\":{\"type\":\"layers\",\"diff_ids\":[\"sha256:$(sha256sum <layer.tar | head -c 64)\"]}" >config.json
     printf '[{"Config":"config.json","RepoTags":["%s"],"Layers":["layer.tar"]}]' "$2" >manifest.json
-    # Pinned, because a kubelet that deletes it as unused could never pull it again.
-    tar -cf - manifest.json config.json layer.tar | ctr -n k8s.io images import --local --label io.cri-containerd.pinned=pinned -
+    # containerd 1 always imports in the client, and has neither this option nor one for labels.
+    case $(ctr --version) in *" 1."* | *" v1."*) how= ;; *) how=--local ;; esac
+    tar -cf - manifest.json config.json layer.tar | ctr -n k8s.io images import $how -
+    # A kubelet that deletes it as unused could never pull it again.
+    ctr -n k8s.io images label "$2" io.cri-containerd.pinned=pinned >/dev/null
 }
 
 /bin/sh "$1" "$2"

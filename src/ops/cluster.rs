@@ -5,24 +5,20 @@ use std::error::Error;
 use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt};
-use kube::api::{ApiResource, DynamicObject, Patch, PatchParams, PostParams};
-use kube::{Api, Client, Resource, ResourceExt};
+use kube::Client;
 use seedbed_core::workload::addon::AddonObject;
-use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::access::Access;
-use super::causes;
 use super::manifest::Manifest;
+use super::seed::Run;
 use super::wait::{Wait, Waiter};
+use super::{apply, causes};
 use crate::crd::AddonPolicy;
 use crate::deliver::trouble::Cause;
 use crate::deliver::{Host, Ssh};
 use crate::domain::{ControlPlane, HostPort};
-use crate::kube_ext::call::{reason, send};
 use crate::workload::{AddonClient, Readiness, readyz};
-
-const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 /// How long to wait while nothing changes. Machines may pull images meanwhile.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(10 * 60);
@@ -159,87 +155,16 @@ impl<'a> Cluster<'a> {
     }
 
     /// Applies the user's objects.
-    pub(crate) async fn apply_manifest(&self, manifest: &Manifest) -> Result<(), Box<dyn Error>> {
-        let namespace = &self.control_plane.namespace;
-        let secrets = manifest.secrets.values().map(|one| written(one, namespace));
-        let config_maps = manifest.config_maps.values();
-        let contents = secrets.chain(config_maps.map(|one| written(one, namespace)));
-        self.apply("kubectl", contents).await?;
-        for object in &manifest.control_planes {
-            self.apply_as_kubectl(object).await?;
-        }
-        for object in &manifest.node_pools {
-            self.apply_as_kubectl(object).await?;
+    pub(crate) async fn apply_manifest(&self, manifest: &Manifest) -> Result<(), String> {
+        for object in apply::contents(manifest)
+            .iter()
+            .chain(&apply::own(manifest))
+        {
+            self.wait(&self.control_plane.name, async |client| {
+                object.apply(client, Run::Real).await
+            })
+            .await?;
         }
         Ok(())
-    }
-
-    /// Applies on the client's side. The server would keep a machine that `kubectl apply` has added and the file no longer has.
-    async fn apply_as_kubectl<K>(&self, object: &K) -> Result<(), String>
-    where
-        K: Resource<DynamicType = ()> + Serialize,
-    {
-        let (namespace, name) = (&self.control_plane.namespace, object.name_any());
-        let mut wanted = written(object, namespace);
-        wanted["metadata"]["annotations"][LAST_APPLIED] = format!("{wanted}\n").into();
-        let step = async |client| {
-            let kind = ApiResource::erase::<K>(&());
-            let api = Api::<DynamicObject>::namespaced_with(client, namespace, &kind);
-            let applied = match api.get_metadata_opt(&name).await? {
-                Some(stored) => {
-                    let last = stored.annotations().get(LAST_APPLIED);
-                    let last = last.and_then(|text| serde_json::from_str(text).ok());
-                    let patch =
-                        Patch::Merge(with_removals(wanted.clone(), &last.unwrap_or_default()));
-                    send(&api, |to| to.patch(&name, &PatchParams::default(), &patch)).await
-                }
-                None => {
-                    let text = wanted.to_string().into_bytes();
-                    send(&api, |to| to.create(&PostParams::default(), text)).await
-                }
-            };
-            applied.map_err(|error| Wait::Blocked(reason(&error)))
-        };
-        self.wait(&name, step).await
-    }
-}
-
-/// An object without what only an API server writes.
-fn written(object: &(impl Resource + Serialize), namespace: &str) -> Value {
-    let (meta, mut value) = (object.meta(), json!(object));
-    value["metadata"] = json!({"name": meta.name, "namespace": namespace});
-    for (field, given) in [("labels", &meta.labels), ("annotations", &meta.annotations)] {
-        if let Some(given) = given {
-            value["metadata"][field] = json!(given);
-        }
-    }
-    value
-}
-
-/// The merge patch that writes `wanted`, and removes what only the `last` version had.
-fn with_removals(mut wanted: Value, last: &Value) -> Value {
-    if let (Some(fields), Some(last)) = (wanted.as_object_mut(), last.as_object()) {
-        for (name, last) in last {
-            let field = fields.entry(name).or_insert(Value::Null);
-            *field = with_removals(field.take(), last);
-        }
-    }
-    wanted
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_field_that_has_left_the_file_goes_and_those_of_others_stay() {
-        let last =
-            json!({"rollout": {"drain": "Minor", "strategy": "InPlace"}, "machines": [1, 2]});
-        let wanted = json!({"rollout": {"strategy": "InPlace"}, "machines": [1]});
-        let mut stored = last.clone();
-        stored["rollout"]["reboot"] = json!({});
-        json_patch::merge(&mut stored, &with_removals(wanted, &last));
-        let rollout = json!({"strategy": "InPlace", "reboot": {}});
-        assert_eq!(stored, json!({"rollout": rollout, "machines": [1]}));
     }
 }

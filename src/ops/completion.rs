@@ -2,41 +2,54 @@
 
 use std::collections::BTreeSet;
 use std::error::Error;
+use std::rc::Rc;
 
+use jiff::SignedDuration;
 use kube::{Api, Client, ResourceExt};
 
 use crate::conditions::{READY, STALLED, is_true};
 use crate::crd::{ControlPlane, MachineConfig, MachineConfigFormat, NodePool};
-use crate::deliver::{Delivery, Options, Ssh, Target};
+use crate::deliver::{Delivery, Options, Target};
 use crate::ops::cluster::Cluster;
 use crate::ops::inventory::Inventory;
 use crate::ops::manifest::Manifest;
+use crate::ops::site::Site;
 use crate::ops::wait::{Wait, of_status};
-use crate::workload;
+use crate::runtime::clock::Clock;
+use crate::workload::{self, CrowdedDns};
+
+/// How long after the start of CoreDNS a command waits for the operator to spread it. A budget or a pause may prevent that.
+const SPREADING: SignedDuration = SignedDuration::from_mins(2);
 
 /// `done` has the names of the machines that were just set up.
 pub(crate) async fn complete(
+    site: &Site,
     cluster: &Cluster<'_>,
-    manifest: &Manifest,
     done: BTreeSet<String>,
-    ssh: &Ssh,
     options: &Options,
 ) -> Result<(), Box<dyn Error>> {
-    let is_complete = async |client| is_complete(client, manifest).await;
-    set_up((cluster, manifest), done, is_complete, ssh, options).await
+    set_up(
+        site,
+        cluster,
+        done,
+        async |client| is_complete(client, site).await,
+        options,
+    )
+    .await
 }
 
-/// Sets up machines until the cluster `is_complete`. etcd takes one new member at a time, so there may be many rounds.
+/// Sets up machines until the cluster `is_complete`. etcd takes one new member at a time, so there may be many rounds. Workers that
+/// SSH does not reach are left out.
 pub(crate) async fn set_up(
-    (cluster, manifest): (&Cluster<'_>, &Manifest),
+    site: &Site,
+    cluster: &Cluster<'_>,
     mut done: BTreeSet<String>,
     is_complete: impl AsyncFn(Client) -> Result<(), Wait>,
-    ssh: &Ssh,
     options: &Options,
 ) -> Result<(), Box<dyn Error>> {
     loop {
         let step = async |client: Client| {
-            let targets = awaited(&client, manifest, &done).await?;
+            let targets = awaited(&client, site, &done).await?;
             if targets.is_empty() {
                 is_complete(client).await?;
             }
@@ -46,11 +59,15 @@ pub(crate) async fn set_up(
         if targets.is_empty() {
             return Ok(());
         }
-        for target in &mut targets {
-            target.uses_vxlan = manifest.uses_vxlan();
-        }
-        Delivery::check(ssh, &targets, options).await?.run().await?;
-        done.extend(targets.into_iter().map(|target| target.host.name));
+        done.extend(targets.iter().map(|target| target.host.name.clone()));
+        site.ssh
+            .connect_all(targets.iter().map(|target| &target.host))
+            .await;
+        targets.retain(|target| !site.is_away(&target.host));
+        Delivery::check(&site.ssh, &targets, options)
+            .await?
+            .run()
+            .await?;
     }
 }
 
@@ -76,12 +93,12 @@ async fn stored(
 }
 
 /// The machines to set up now. Those that have joined may be away, and are left alone.
-async fn awaited(
+pub(crate) async fn awaited(
     client: &Client,
-    manifest: &Manifest,
+    site: &Site,
     done: &BTreeSet<String>,
 ) -> Result<Vec<Target>, Wait> {
-    let (object, pools) = stored(client, manifest).await?;
+    let (object, pools) = stored(client, &site.manifest).await?;
     let rows = object.status.iter().flat_map(|status| &status.machines);
     let missing: Vec<_> = rows
         .filter(|row| row.kubelet_version.is_none())
@@ -97,7 +114,8 @@ async fn awaited(
     }
     let secrets = Api::namespaced(client.clone(), &object.namespace().unwrap_or_default());
     let mut targets = Vec::new();
-    for (inventory, missing) in &all {
+    for (inventory, missing) in &mut all {
+        inventory.network = Rc::clone(&site.network);
         let hosts = inventory.hosts.iter();
         for host in hosts.filter(|host| missing.contains(&&host.name) && !done.contains(&host.name))
         {
@@ -108,8 +126,8 @@ async fn awaited(
     Ok(targets)
 }
 
-async fn is_complete(client: Client, manifest: &Manifest) -> Result<(), Wait> {
-    let (object, pools) = stored(&client, manifest).await?;
+async fn is_complete(client: Client, site: &Site) -> Result<(), Wait> {
+    let (object, pools) = stored(&client, &site.manifest).await?;
     // Without an addon, nothing in the manifest would make Nodes Ready.
     let has_network = object.spec.addons.iter().flatten().next().is_some();
     of_status(&object, |status| {
@@ -118,11 +136,21 @@ async fn is_complete(client: Client, manifest: &Manifest) -> Result<(), Wait> {
     })?;
     for pool in pools {
         let status = pool.status.clone().unwrap_or_default();
-        let have_joined = !has_network
-            && !status.machines.is_empty()
-            && status.machines.iter().all(|row| row.joined == Some(true));
+        let lagging = status.machines.iter().filter(|row| {
+            row.joined != Some(true) || (has_network && row.node_ready != Some(true))
+        });
+        let lagging: Vec<_> = site
+            .hosts
+            .iter()
+            .filter(|host| lagging.clone().any(|row| row.name == host.name))
+            .collect();
+        site.ssh.connect_all(lagging.iter().copied()).await;
+        let are_done = match lagging.is_empty() {
+            true => !has_network && !status.machines.is_empty(),
+            false => lagging.iter().all(|host| site.is_away(host)),
+        };
         let is_seen = status.observed_generation == pool.metadata.generation;
-        if !(is_seen && (have_joined || is_true(&status.conditions, READY))) {
+        if !(is_seen && (are_done || is_true(&status.conditions, READY))) {
             let ready = status.conditions.iter().find(|one| one.type_ == READY);
             let text = format!(
                 "NodePool {}: {}",
@@ -135,18 +163,28 @@ async fn is_complete(client: Client, manifest: &Manifest) -> Result<(), Wait> {
             });
         }
     }
-    match has_network && object.spec.core_dns.and_then(|dns| dns.disabled) != Some(true) {
-        true => dns_is_ready(&client).await,
+    match has_network && object.spec.core_dns.as_ref().and_then(|dns| dns.disabled) != Some(true) {
+        true => dns_is_ready(&client, &object).await,
         false => Ok(()),
     }
 }
 
 /// CoreDNS gets ready only once the network plugin and kube-proxy work, so this also tests those.
-async fn dns_is_ready(client: &Client) -> Result<(), Wait> {
+async fn dns_is_ready(client: &Client, object: &ControlPlane) -> Result<(), Wait> {
     let deployment = workload::core_dns(client).await.ok().flatten();
-    match deployment.and_then(|found| found.status?.ready_replicas) {
-        Some(1..) => Ok(()),
-        _ => Err(Wait::For("CoreDNS".to_owned())),
+    if deployment.and_then(|found| found.status?.ready_replicas) < Some(1) {
+        return Err(Wait::For("CoreDNS".to_owned()));
+    }
+    let crowded = CrowdedDns::find(client)
+        .await
+        .ok()
+        .flatten()
+        .filter(|it| it.is_newer_than(&object.metadata));
+    match crowded.and_then(|crowded| crowded.pod.creation_timestamp()) {
+        Some(made) if Clock::system().now() < made.0 + SPREADING => {
+            Err(Wait::For("CoreDNS to run on two machines".to_owned()))
+        }
+        _ => Ok(()),
     }
 }
 

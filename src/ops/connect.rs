@@ -1,16 +1,18 @@
 //! The seed of the current kubeconfig, for commands that read its objects.
 
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::fmt::Debug;
 use std::path::Path;
 use std::sync::Arc;
 
 use k8s_openapi::NamespaceResourceScope;
+use kube::api::{ApiResource, DynamicObject, ListParams, ObjectMeta};
 use kube::config::{InferConfigError, Kubeconfig, KubeconfigError};
 use kube::{Api, Client, Resource};
 use serde::de::DeserializeOwned;
 
-use crate::crd::{ControlPlane, EtcdCluster};
+use crate::crd::{ControlPlane, EtcdCluster, NodePool};
 use crate::domain::show;
 use crate::kube_ext::guarded::Guarded;
 use crate::kube_ext::{client, kubeconfig};
@@ -40,7 +42,7 @@ impl From<InferConfigError> for ConnectError {
 }
 
 pub(crate) fn load(file: Option<&Path>, context: Option<String>) -> Result<kube::Config, String> {
-    let read = file.map_or_else(Kubeconfig::read, Kubeconfig::read_from);
+    let read = file.map_or_else(kubeconfig::read, Kubeconfig::read_from);
     let mut read = read.map_err(|error| match error {
         KubeconfigError::ReadConfig(why, file) => {
             format!("cannot read the kubeconfig {}: {why}", file.display())
@@ -116,6 +118,69 @@ pub(crate) async fn connect(namespace: Option<String>) -> Result<(Client, String
         }
     });
     Ok((Client::new(naming, &namespace), namespace))
+}
+
+/// A client, and the namespace and name of the object that a command means. What is left out is taken from the only one that fits.
+pub(crate) async fn choose(
+    name: Option<&str>,
+    namespace: Option<&str>,
+) -> Result<(Client, String, String), Box<dyn Error>> {
+    let (client, namespace) = locate(name, namespace).await?;
+    if let Some(name) = name {
+        return Ok((client, namespace, name.to_owned()));
+    }
+    match &matching(&client, Some(&namespace), None).await.map_err(|error| super::reason(&error))?[..] {
+        [only] => Ok((client, namespace, only.name.clone().unwrap_or_default())),
+        _ => Err(format!("namespace {namespace:?} has no cluster, or several; name one of those that seedbed status -A lists").into()),
+    }
+}
+
+/// As [`connect`]. If neither the user nor the context has chosen a namespace, it is the only one with a cluster, or with an object of
+/// this `name`.
+pub(crate) async fn locate(
+    name: Option<&str>,
+    namespace: Option<&str>,
+) -> Result<(Client, String), ConnectError> {
+    let (client, usual) = connect(namespace.map(str::to_owned)).await?;
+    if namespace.is_some() || usual != "default" {
+        return Ok((client, usual));
+    }
+    // Whoever may not list all namespaces gets the error of the next request.
+    let found = matching(&client, None, name).await.unwrap_or_default();
+    let mut namespaces: BTreeSet<String> = found
+        .into_iter()
+        .filter_map(|object| object.namespace)
+        .collect();
+    let only = namespaces.pop_first().filter(|_| namespaces.is_empty());
+    Ok((client, only.unwrap_or(usual)))
+}
+
+/// The ControlPlanes with this name or with any, or else such EtcdClusters, or else the NodePools with this name.
+async fn matching(
+    client: &Client,
+    namespace: Option<&str>,
+    name: Option<&str>,
+) -> kube::Result<Vec<ObjectMeta>> {
+    let which = ListParams {
+        field_selector: name.map(|name| format!("metadata.name={name}")),
+        ..ListParams::default()
+    };
+    let kinds = [
+        ApiResource::erase::<ControlPlane>(&()),
+        ApiResource::erase::<EtcdCluster>(&()),
+        ApiResource::erase::<NodePool>(&()),
+    ];
+    for kind in &kinds[..if name.is_some() { 3 } else { 2 }] {
+        let api: Api<DynamicObject> = match namespace {
+            Some(namespace) => Api::namespaced_with(client.clone(), namespace, kind),
+            None => Api::all_with(client.clone(), kind),
+        };
+        let found = api.list_metadata(&which).await?.items;
+        if !found.is_empty() {
+            return Ok(found.into_iter().map(|object| object.metadata).collect());
+        }
+    }
+    Ok(Vec::new())
 }
 
 /// The objects of a kind in one namespace, or in all.

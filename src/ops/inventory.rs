@@ -1,6 +1,7 @@
 //! The machines of an object, as `deliver`, `reset` and `up` reach them, and the scripts in their Secrets.
 
 use std::error::Error;
+use std::rc::Rc;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Secret;
@@ -8,14 +9,17 @@ use kube::api::ApiResource;
 use kube::{Api, Client, ResourceExt};
 
 use super::connect::{self, Owner};
-use super::manifest::title;
+use super::manifest::{Manifest, title};
+use super::network;
 use super::wait::{Wait, Waiter};
 use crate::crd::{self, ControlPlane, EtcdCluster, NodePool};
-use crate::deliver::{Host, Target};
+use crate::deliver::{Host, Network, NodeState, Target};
 use crate::domain::show;
 use crate::kube_ext::owner::is_controlled_by_uid;
+use crate::machine_config::script::Identity;
 use crate::objects::{names, release};
-use crate::pki::secret_names::VALUE;
+use crate::pki::Ca;
+use crate::pki::secret_names::{self, CERTIFICATE, VALUE};
 
 /// The operator publishes a machine config within seconds, once etcd has taken the machine's member.
 const PUBLICATION: Duration = Duration::from_secs(180);
@@ -35,6 +39,11 @@ pub(crate) struct Inventory {
     /// Whether every machine has an etcd member, so that none can take another's place.
     pub lacks_spare: bool,
     pub resource: ApiResource,
+    pub network: Rc<Network>,
+    /// Workers whose Nodes are not Ready.
+    not_ready: Vec<String>,
+    /// The CA by which its machines are known.
+    ca: Ca,
     uid: String,
     /// What the names of its machines' Secrets begin with.
     cluster: String,
@@ -92,6 +101,9 @@ impl Inventory {
             releases: true,
             lacks_spare: false,
             resource: ApiResource::erase::<K>(&()),
+            network: Rc::default(),
+            not_ready: Vec::new(),
+            ca: Ca::Cluster,
             uid: object.uid().unwrap_or_default(),
             cluster: object.name_any(),
             is_pool: false,
@@ -113,6 +125,7 @@ impl Inventory {
         let (certificates, data_dir) = (spec.certificates.as_ref(), spec.data_dir.as_ref());
         Self {
             lacks_spare: are_all_needed(&spec.machines, spec.size),
+            ca: Ca::Etcd,
             ..Self::new(object, &spec.machines, certificates, data_dir)
         }
     }
@@ -127,7 +140,12 @@ impl Inventory {
                 it.ssh.as_ref(),
             )
         };
+        let rows = object.status.iter().flat_map(|status| &status.machines);
         Self {
+            not_ready: rows
+                .filter(|row| row.node_ready == Some(false))
+                .map(|row| row.name.clone())
+                .collect(),
             hosts: object.spec.machines.iter().flatten().map(host).collect(),
             cluster: object.spec.control_plane_ref.name.clone(),
             is_pool: true,
@@ -141,19 +159,49 @@ impl Inventory {
         namespace: &str,
         name: &str,
     ) -> Result<Self, Box<dyn Error>> {
-        Ok(
-            match connect::owner_of_machines(client, namespace, name).await? {
-                Some(Owner::ControlPlane(object)) => Self::of_control_plane(&object),
-                Some(Owner::EtcdCluster(object)) => Self::of_etcd_cluster(&object),
-                None => {
-                    let pool = connect::find::<NodePool>(client, namespace, name).await?;
-                    let pool = pool.ok_or_else(|| connect::nothing(name, namespace))?;
-                    let cluster = &pool.spec.control_plane_ref.name;
-                    let control_plane = connect::find(client, namespace, cluster).await?;
-                    Self::of_pool(&pool, control_plane.as_deref())
-                }
-            },
-        )
+        let mut stored = Manifest::default();
+        let inventory = match connect::owner_of_machines(client, namespace, name).await? {
+            Some(Owner::ControlPlane(object)) => {
+                Self::of_control_plane(stored.control_planes.push_mut((*object).clone()))
+            }
+            Some(Owner::EtcdCluster(object)) => {
+                Self::of_etcd_cluster(stored.etcd_clusters.push_mut((*object).clone()))
+            }
+            None => {
+                let pool = connect::find::<NodePool>(client, namespace, name).await?;
+                let pool = pool.ok_or_else(|| connect::nothing(name, namespace))?;
+                let cluster = connect::find::<ControlPlane>(
+                    client,
+                    namespace,
+                    &pool.spec.control_plane_ref.name,
+                )
+                .await?;
+                stored.control_planes.extend(cluster.as_deref().cloned());
+                Self::of_pool(
+                    stored.node_pools.push_mut((*pool).clone()),
+                    cluster.as_deref(),
+                )
+            }
+        };
+        Ok(Self {
+            network: network::of(&stored, None),
+            ..inventory
+        })
+    }
+
+    /// What tells its machines from those of other clusters. `None`: the seed has no CA for it.
+    pub(crate) async fn identity(&self, api: &Api<Secret>) -> Result<Option<Identity>, String> {
+        let name = secret_names::ca(&self.cluster, self.ca);
+        let found = api.get_opt(&name).await;
+        let found = found
+            .map_err(|error| format!("cannot read Secret {name}: {}", super::reason(&error)))?;
+        let file = if self.ca == Ca::Etcd {
+            "etcd/ca.crt"
+        } else {
+            "ca.crt"
+        };
+        let pem = found.and_then(|secret| secret.data?.remove(CERTIFICATE));
+        Ok(pem.map(|pem| Identity::new(format!("{}/{file}", self.folders[0]), &pem.0)))
     }
 
     pub(crate) fn host(&self, name: &str) -> Result<&Host, String> {
@@ -195,7 +243,7 @@ impl Inventory {
         let Some(user_data) = secret.data.take().unwrap_or_default().remove(VALUE) else {
             return Ok(None);
         };
-        let mut target = Target::new(host.clone(), user_data.0).ok_or_else(|| {
+        let mut target = Target::new(host.clone(), user_data.0, &self.network).ok_or_else(|| {
             format!(
                 "the user data of {} is no script; set spec.machineConfig.format: Script in {}, which changes no machine",
                 host.name, self.title
@@ -208,7 +256,28 @@ impl Inventory {
             false => has_started_its_member(&secret),
         };
         target.joined = has_joined.then(|| self.arguments.clone());
+        if self.is_pool && !has_joined {
+            target.node = NodeState::Missing;
+        } else if self.not_ready.contains(&host.name) {
+            target.node = NodeState::NotReady;
+        }
         Ok(Some(target))
+    }
+
+    /// Waits until a worker has its Node again.
+    pub(crate) async fn rejoined(&self, api: &Api<Secret>, host: &Host) -> Result<(), String> {
+        let has_joined = async || {
+            let target = self.target(api, host).await.map_err(Wait::For)?;
+            target
+                .and_then(|target| target.joined)
+                .ok_or_else(|| Wait::For("its Node".to_owned()))
+        };
+        Waiter::new(&host.name, PUBLICATION)
+            .hint("See journalctl -u kubelet there.")
+            .until(has_joined)
+            .await?;
+        crate::reporter::say(&host.name, "has joined");
+        Ok(())
     }
 
     /// The same for a machine that is to serve, whose machine config may be on its way.

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 
 use super::objects::{Objects, slots};
-use crate::crd::RolloutStrategy;
+use super::pki_folder::PkiFolder;
+use crate::crd::{KeyAlgorithm, RolloutStrategy};
 use crate::domain::{
     Agent, ControlPlane, EtcdCluster, InitialCluster, Machine, NodeName, NodePool,
 };
@@ -17,8 +18,12 @@ use crate::manifests::{AgentCredentials, controller_manager_signs};
 use crate::pki::inventory::{etcd_machine_leaves, machine_leaves, of_node_pool};
 use crate::pki::state::Signers;
 use crate::pki::{CertSpec, ClusterPki, Leaf, MachinePki};
+use crate::runtime::clock::Clock;
 use crate::tokens::Token;
 use crate::workload::{BuildError, Desired, desired_objects, node_pool_objects};
+
+/// Stands for a bootstrap token, which only a cluster can accept. It has a token's format.
+pub(crate) const PLACEHOLDER: &str = "render.placeholdertoken";
 
 /// What is rendered for one object.
 pub(crate) struct Rendered {
@@ -142,6 +147,21 @@ pub(crate) fn render<C: Credentials, E: Error + 'static>(
         }
     }
     Ok(rendered)
+}
+
+/// Renders with keys that are thrown away, to learn what machines need.
+pub(crate) fn without_keys(mut objects: Objects) -> Result<Vec<Rendered>, Box<dyn Error>> {
+    let pools = objects.node_pools.iter_mut().map(|pool| &mut pool.cluster);
+    for cluster in objects.control_planes.iter_mut().chain(pools) {
+        cluster.key_algorithm = KeyAlgorithm::EcdsaP256;
+    }
+    let folder = tempfile::tempdir()?;
+    let (pki, now) = (PkiFolder::open(folder.path())?, Clock::system().now());
+    render(
+        &objects,
+        |of| pki.complete(of, now),
+        Some(&PLACEHOLDER.parse()?),
+    )
 }
 
 fn control_plane(

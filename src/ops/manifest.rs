@@ -295,12 +295,6 @@ impl Manifest {
             }
         })
     }
-
-    /// Whether an addon is Flannel with its usual backend.
-    pub(crate) fn uses_vxlan(&self) -> bool {
-        self.addons()
-            .any(|(_, content)| memchr::memmem::find(&content, br#""Type": "vxlan""#).is_some())
-    }
 }
 
 /// `ControlPlane prod`.

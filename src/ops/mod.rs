@@ -3,10 +3,12 @@
 //! `up`, `adopt`, `transfer`, `restore` and `rescue` are lists of steps that can be repeated. They share the rest: `manifest`, `objects` and `machines`
 //! read, resolve and render files. `connect` and `seed` reach a seed, and `cluster` the one that a `site` describes. `state` and
 //! `stored` are what stays on this computer, `identity` opens that, and `keys` signs an `access` with it. `backups` finds and takes
-//! those, `operator` installs Seedbed, `completion` sets up the machines that it asks for, and `wait` waits.
+//! those, `operator` installs Seedbed, `apply` writes a manifest, `network` says what its machines have to reach,
+//! `completion` sets up the machines that it asks for, and `wait` waits.
 
 pub(crate) mod access;
 pub(crate) mod adopt;
+pub(crate) mod apply;
 pub(crate) mod backups;
 mod causes;
 pub(crate) mod cluster;
@@ -20,6 +22,7 @@ pub(crate) mod inventory;
 mod keys;
 pub(crate) mod machines;
 pub(crate) mod manifest;
+pub(crate) mod network;
 pub(crate) mod objects;
 pub(crate) mod operator;
 pub(crate) mod pki_folder;
@@ -36,6 +39,7 @@ pub(crate) mod transfer;
 pub(crate) mod up;
 pub(crate) mod wait;
 pub(crate) mod warnings;
+pub(crate) mod words;
 
 use std::error::Error;
 

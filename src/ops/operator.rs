@@ -5,14 +5,17 @@
 use std::error::Error;
 
 use k8s_openapi::api::apps::v1::Deployment;
-use k8s_openapi::api::core::v1::{Node, Secret};
+use k8s_openapi::api::core::v1::{Namespace, Node, Secret};
 use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
-use crate::crd::all_crds;
+use jiff::Timestamp;
+
+use crate::crd::{self, all_crds};
 use crate::deliver::Program;
-use crate::domain::{ControlPlane, HostPort};
+use crate::domain::{ControlPlane, HostPort, elements};
+use crate::machine::proxy;
 use crate::objects::names;
 use crate::ops::cluster::Cluster;
 use crate::ops::state::State;
@@ -25,22 +28,93 @@ pub(crate) const RELEASE: &str = "seedbed";
 pub(crate) const NAMESPACE: &str = "seedbed-system";
 const VERSION: &str = "app.kubernetes.io/version";
 
+/// On the namespace: the time of the commit that the operator was built from.
+const COMMITTED: &str = "seedbed.dev/committed";
+
 pub(crate) struct Operator<'a> {
     control_plane: &'a ControlPlane,
     program: &'a Program,
+    dns_policy: &'static str,
+}
+
+/// How the operator in a cluster compares with this one.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Installed {
+    /// Or missing.
+    Outdated,
+    Same,
+    /// It is newer, or Helm has taken it over.
+    Kept,
 }
 
 impl<'a> Operator<'a> {
-    pub(crate) fn new(control_plane: &'a ControlPlane, program: &'a Program) -> Self {
+    pub(crate) fn new(
+        control_plane: &'a ControlPlane,
+        object: &crd::ControlPlane,
+        program: &'a Program,
+    ) -> Self {
+        let bucket = object
+            .spec
+            .backup
+            .as_ref()
+            .and_then(|backup| backup.s3.as_ref()?.endpoint.as_ref());
+        let is_service =
+            bucket.is_some_and(|url| url.split(['.', ':', '/']).any(|part| part == "svc"));
+        // Otherwise it keeps the machine's resolver, which works while CoreDNS does not.
+        let dns_policy = if is_service {
+            "ClusterFirstWithHostNet"
+        } else {
+            "ClusterFirst"
+        };
         Self {
             control_plane,
             program,
+            dns_policy,
         }
+    }
+
+    /// The proxy of the machines, for backups.
+    fn variables(&self) -> Vec<Value> {
+        let file = self
+            .control_plane
+            .files
+            .iter()
+            .find(|file| file.path == proxy::PATH);
+        let variables = file
+            .map(|file| proxy::variables(&String::from_utf8_lossy(&file.content)))
+            .unwrap_or_default();
+        variables
+            .iter()
+            .filter_map(|one| one.split_once('='))
+            .map(|(name, value)| json!({"name": name, "value": value}))
+            .collect()
     }
 
     /// The chart's values, which Helm needs to take over.
     fn values(&self) -> String {
-        self.filled(include_str!("values.yaml"))
+        let (usual, variables) = (
+            self.filled(include_str!("values.yaml")),
+            json!(self.variables()),
+        );
+        format!(
+            "{usual}\n# For backups to a Service, and through a proxy.\ndnsPolicy: {}\nextraEnv: {variables}\n",
+            self.dns_policy
+        )
+    }
+
+    /// What the chart makes of those. The Deployment is the last: its presence says that everything else is there.
+    fn objects(&self) -> Result<Vec<Value>, Box<dyn Error>> {
+        let mut objects =
+            yaml::documents(&self.filled(include_str!("operator.yaml")), yaml::bounded())?;
+        objects.retain(Value::is_object);
+        objects.sort_by_key(|object| object["kind"] == "Deployment");
+        let pod = &mut objects.last_mut().ok_or("the chart is empty")?["spec"]["template"]["spec"];
+        pod["dnsPolicy"] = self.dns_policy.into();
+        pod["containers"][0]["env"]
+            .as_array_mut()
+            .into_iter()
+            .for_each(|all| all.extend(self.variables()));
+        Ok(objects)
     }
 
     fn endpoint(&self) -> HostPort {
@@ -61,9 +135,12 @@ impl<'a> Operator<'a> {
             .replace("the-namespace", &self.control_plane.namespace)
     }
 
-    /// Whether the cluster lacks this build, and is to get it from here.
-    pub(crate) async fn is_due(&self, cluster: &Cluster<'_>) -> Result<bool, String> {
-        let due = async |client: Client| {
+    pub(crate) async fn installed(
+        &self,
+        cluster: &Cluster<'_>,
+    ) -> Result<Installed, Box<dyn Error>> {
+        let wanted = self.objects()?.pop().unwrap_or_default();
+        let look = async |client: Client| {
             let releases = ListParams::default().labels(&format!("owner=helm,name={RELEASE}"));
             let secrets = Api::<Secret>::namespaced(client.clone(), NAMESPACE);
             if !secrets
@@ -72,32 +149,31 @@ impl<'a> Operator<'a> {
                 .items
                 .is_empty()
             {
-                return Ok(false);
+                return Ok(Installed::Kept);
             }
-            let api = Api::<Deployment>::namespaced(client, NAMESPACE);
+            let api = Api::<Deployment>::namespaced(client.clone(), NAMESPACE);
             let Some(installed) = api.get_opt(RELEASE).await? else {
-                return Ok(true);
+                return Ok(Installed::Outdated);
             };
-            let numbers = |version: &str| -> Vec<u32> {
-                version
-                    .split('.')
-                    .filter_map(|part| part.parse().ok())
-                    .collect()
-            };
+            let namespace = Api::<Namespace>::all(client)
+                .get_metadata(NAMESPACE)
+                .await?;
+            let committed = namespace
+                .annotations()
+                .get(COMMITTED)
+                .and_then(|time| time.parse().ok());
             let version = installed.labels().get(VERSION).map_or("", String::as_str);
-            if numbers(version) > numbers(env!("CARGO_PKG_VERSION")) {
-                say(
-                    RELEASE,
-                    &format!("the cluster keeps the later release {version}"),
-                );
-                return Ok(false);
+            if let Some(why) = newer(version, committed, self.program.committed) {
+                say(RELEASE, &why);
+                return Ok(Installed::Kept);
             }
-            let container = json!(installed.spec)["template"]["spec"]["containers"][0].take();
-            // The only machine of a cluster without an endpoint may have been restored onto another address.
-            let has_moved = !container.to_string().contains(&self.endpoint().host);
-            Ok(container["image"] != self.program.image || has_moved)
+            Ok(if settings(&json!(installed)) == settings(&wanted) {
+                Installed::Same
+            } else {
+                Installed::Outdated
+            })
         };
-        cluster.wait(RELEASE, due).await
+        Ok(cluster.wait(RELEASE, look).await?)
     }
 
     /// Makes the namespaces and the definitions, and saves the values. The machines have the image by now.
@@ -111,10 +187,13 @@ impl<'a> Operator<'a> {
         let namespace = |name: &str, labels: Value| json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels}});
         // Its pods are in the machines' network.
         let privileged = json!({"pod-security.kubernetes.io/enforce": "privileged"});
-        let namespaces = [
+        let mut namespaces = [
             namespace(&self.control_plane.namespace, json!({})),
             namespace(NAMESPACE, privileged),
         ];
+        if let Some(time) = self.program.committed {
+            namespaces[1]["metadata"]["annotations"][COMMITTED] = time.to_string().into();
+        }
         cluster.apply("seedbed/up", namespaces).await?;
         let definitions = all_crds().into_iter().map(|definition| {
             let mut definition = of_release(json!(definition));
@@ -126,13 +205,8 @@ impl<'a> Operator<'a> {
 
     /// Starts the operator.
     pub(crate) async fn apply(&self, cluster: &Cluster<'_>) -> Result<(), Box<dyn Error>> {
-        let text = self.filled(include_str!("operator.yaml"));
-        let mut objects = yaml::documents(&text, yaml::bounded())?;
-        objects.retain(Value::is_object);
-        // Its presence says that everything else is there.
-        objects.sort_by_key(|object| object["kind"] == "Deployment");
         cluster
-            .apply("helm", objects.into_iter().map(of_release))
+            .apply("helm", self.objects()?.into_iter().map(of_release))
             .await
     }
 
@@ -147,7 +221,7 @@ impl<'a> Operator<'a> {
                 && status.updated_replicas == status.replicas;
             let waiting = || {
                 Wait::For(format!(
-                    "its pods; see kubectl -n {NAMESPACE} describe pods"
+                    "the operator to start; see kubectl -n {NAMESPACE} describe pods"
                 ))
             };
             (is_new && status.available_replicas > Some(0))
@@ -156,6 +230,38 @@ impl<'a> Operator<'a> {
         };
         Ok(cluster.wait(RELEASE, runs).await?)
     }
+}
+
+/// The parts of its Deployment that differ between clusters and builds.
+fn settings(deployment: &Value) -> Value {
+    let pod = &deployment["spec"]["template"]["spec"];
+    let is_ours = |name: &str| name.starts_with("KUBERNETES_SERVICE_") || name.ends_with("_PROXY");
+    let variables = elements(&pod["containers"][0]["env"])
+        .filter(|one| one["name"].as_str().is_some_and(is_ours));
+    json!([
+        deployment["spec"]["replicas"],
+        pod["dnsPolicy"],
+        pod["containers"][0]["image"],
+        variables.collect::<Vec<_>>()
+    ])
+}
+
+/// What to say if the cluster's operator, of this `version` and with this time of its commit, is newer than `ours`.
+fn newer(version: &str, committed: Option<Timestamp>, ours: Option<Timestamp>) -> Option<String> {
+    let numbers = |version: &str| {
+        version
+            .split('.')
+            .filter_map(|part| part.parse().ok())
+            .collect::<Vec<u32>>()
+    };
+    if numbers(version) > numbers(env!("CARGO_PKG_VERSION")) {
+        return Some(format!("the cluster keeps the later release {version}"));
+    }
+    let (theirs, ours) = committed.zip(ours).filter(|(theirs, ours)| theirs > ours)?;
+    Some(format!(
+        "the cluster keeps its build of {theirs}, which is newer than this one of {ours}. To go back, first run: kubectl annotate \
+         namespace {NAMESPACE} {COMMITTED}-"
+    ))
 }
 
 /// The objects of an operator that watches this namespace, to delete them by their names.
@@ -187,4 +293,25 @@ fn of_release(mut object: Value) -> Value {
     metadata["annotations"]["meta.helm.sh/release-name"] = RELEASE.into();
     metadata["annotations"]["meta.helm.sh/release-namespace"] = NAMESPACE.into();
     object
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_later_release_or_commit_is_kept() {
+        let [old, new] = [1, 2].map(|second| Timestamp::from_second(second).ok());
+        let own = env!("CARGO_PKG_VERSION");
+        assert!(newer("9.0.0", None, new).is_some() && newer(own, new, old).is_some());
+        assert_eq!(
+            [
+                newer(own, old, new),
+                newer(own, new, new),
+                newer(own, None, new),
+                newer("0.0.9", new, None)
+            ],
+            [None, None, None, None]
+        );
+    }
 }

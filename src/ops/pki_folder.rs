@@ -171,6 +171,14 @@ impl PkiFolder {
         Ok(Pki { founding, state })
     }
 
+    /// Lets other machines found etcd. None may have run with the earlier founding.
+    pub(crate) fn forget_founding(&self, of: Holder<'_>) -> Result<(), FileError> {
+        let path = of.founding_file().map(|file| self.path.join(file));
+        path.map_or(Ok(()), |path| {
+            context("remove", &path, fs::remove_file(&path))
+        })
+    }
+
     /// Plans and stores until nothing is left to issue, as the operator does.
     fn issue(&self, of: Holder<'_>, founded: bool, now: Timestamp) -> Result<PkiState, PkiError> {
         for _ in 0..MAX_BATCHES {

@@ -2,6 +2,7 @@
 
 use std::cell::OnceCell;
 use std::path::PathBuf;
+use std::rc::Rc;
 
 use kube::ResourceExt;
 
@@ -12,10 +13,10 @@ use super::keys::Keys;
 use super::manifest::Manifest;
 use super::source::Source;
 use super::state::{KEYS, KUBECONFIG, State};
-use super::{Result, backups, identity, objects, stored};
+use super::{Result, backups, identity, network, objects, stored};
 use crate::backup::{Identities, LATEST, Store};
 use crate::crd;
-use crate::deliver::{Host, Ssh};
+use crate::deliver::{Host, Network, Ssh};
 use crate::domain::ControlPlane;
 use crate::pki::inventory::OperatorIdentity;
 use crate::pki::is_valid_at;
@@ -28,6 +29,7 @@ pub(crate) struct Site {
     pub control_plane: ControlPlane,
     /// The machines of the control plane, and then the workers.
     pub hosts: Vec<Host>,
+    pub network: Rc<Network>,
     pub state: State,
     pub ssh: Ssh,
     identity: Option<PathBuf>,
@@ -57,8 +59,13 @@ impl Site {
         );
         let mut with_images = manifest.clone();
         with_images.default_agent_images();
+        let control_plane = objects::resolve(&with_images)?.control_planes.remove(0);
         Ok(Self {
-            control_plane: objects::resolve(&with_images)?.control_planes.remove(0),
+            network: network::of(
+                &manifest,
+                control_plane.agent.as_ref().map(|agent| agent.port),
+            ),
+            control_plane,
             identities: OnceCell::new(),
             manifest,
             hosts,
@@ -94,6 +101,12 @@ impl Site {
             .filter(|pool| pool.spec.has_agent());
         let workers = pools.flat_map(|pool| Inventory::of_pool(pool, None).hosts);
         self.servers().iter().cloned().chain(workers).collect()
+    }
+
+    /// Whether a machine is a worker that this command has tried to reach in vain.
+    pub(crate) fn is_away(&self, host: &Host) -> bool {
+        let at = &host.destination;
+        !self.servers().contains(host) && self.ssh.has_tried(at) && self.ssh.connected(at).is_none()
     }
 
     pub(crate) fn identities(&self) -> Result<&Identities> {

@@ -182,12 +182,12 @@ impl State {
     }
 
     /// What to tell the user at the end.
-    pub(crate) fn summary(&self, name: &str, namespace: &str) -> String {
+    pub(crate) fn summary(&self, name: &str) -> String {
         let path = std::path::absolute(&self.path).unwrap_or_else(|_| self.path.clone());
         let [kubeconfig, keys] =
             [KUBECONFIG, KEYS].map(|file| path.join(file).display().to_string());
         format!(
-            "{name} is ready, and manages itself.\n\n  export KUBECONFIG={}\n  kubectl get nodes\n  seedbed status {name} -n {namespace}\n\n\
+            "{name} is ready, and manages itself.\n\n  export KUBECONFIG={}\n  kubectl get nodes\n  seedbed status\n\n\
              Keep a copy of {keys} elsewhere: it has the cluster's keys, encrypted.\n",
             crate::domain::shell_word(&kubeconfig)
         )

@@ -1,85 +1,333 @@
 //! From servers with SSH to a cluster that runs Seedbed and manages itself.
 //!
 //! No temporary cluster is needed. `founding` renders the machines from keys in a folder, as `seedbed render` does, and hands these
-//! to the operator as the copy from which it takes back a running cluster.
+//! to the operator as the copy from which it takes back a running cluster. `preflight` checks machines before that, and
+//! `attempt` lets a founding that has failed start over. `review` compares a manifest with a cluster that runs.
 
+mod attempt;
 mod founding;
+mod preflight;
+mod review;
 
+use std::collections::BTreeSet;
+
+use futures::future::try_join;
+use kube::api::ListParams;
+use kube::{Api, Client};
 use seedbed_core::workload::addon;
 
+use self::attempt::Attempt;
 use self::founding::Founding;
-use super::completion::{complete, is_script};
+use self::preflight::Preflight;
+use super::apply::{self, Effect};
+use super::cluster::Cluster;
+use super::completion::{self, is_script};
 use super::identity::Recipient;
 use super::manifest::Manifest;
-use super::operator::Operator;
+use super::objects::{self, Objects};
+use super::operator::{Installed, Operator, RELEASE};
+use super::seed::Run;
 use super::site::Site;
 use super::state::KEYS;
-use super::{Result, objects};
-use crate::crd::RolloutStrategy;
-use crate::deliver::{self, Options, Program};
+use super::{Result, protection, told};
+use crate::conditions::{AGENTS_CONNECTED, UP_TO_DATE, is_true};
+use crate::crd::{self, NodePool, RolloutStrategy};
+use crate::deliver::{self, Delivery, Options, Program};
 use crate::domain::{CaKeyPlacement, ControlPlane};
 use crate::machine_config::script::Needs;
-use crate::reporter::step;
+use crate::reporter::{confirm_if_attended, say, step};
 
-pub(crate) async fn up(site: &Site, recipients: &[Recipient], options: &Options) -> Result<()> {
-    let Site {
-        manifest,
-        state,
-        ssh,
-        hosts,
-        ..
-    } = site;
-    let (name, namespace) = (site.name(), site.namespace());
-    let program = Program::read(options.binary.as_deref())?;
-    let resolved = resolve(manifest, &program.image)?;
-    state.lock()?;
-    let founding = is_new(site)
-        .await?
-        .then(|| Founding::new(state, manifest, &resolved));
-    let founding = founding.transpose()?;
-    let access = match &founding {
-        Some(founding) => founding.access()?,
-        None => site.access().await?,
+pub(crate) struct Request<'a> {
+    pub recipients: &'a [Recipient],
+    pub options: &'a Options,
+    pub run: Run,
+    pub has_agreed: bool,
+}
+
+struct Up<'a> {
+    site: &'a Site,
+    request: &'a Request<'a>,
+    control_plane: &'a ControlPlane,
+    program: &'a Program,
+    operator: Operator<'a>,
+}
+
+pub(crate) async fn up(site: &Site, request: &Request<'_>) -> Result<()> {
+    let program = Program::read(request.options.binary.as_deref())?;
+    let objects = resolve(&site.manifest, &program.image)?;
+    let control_plane = &objects.control_planes[0].clone();
+    let operator = Operator::new(control_plane, site.object(), &program);
+    let up = Up {
+        site,
+        request,
+        control_plane,
+        program: &program,
+        operator,
     };
-    state.add_recipients(recipients, manifest)?;
+    if request.run == Run::Real {
+        site.state.lock()?;
+    }
+    match is_new(site).await? {
+        true => Box::pin(up.found(objects)).await?,
+        false => Box::pin(up.update(objects)).await?,
+    }
+    let mut away = String::new();
+    for host in site.hosts.iter().filter(|host| site.is_away(host)) {
+        away.extend(
+            site.ssh
+                .connect(&host.destination)
+                .await
+                .err()
+                .map(|error| format!("\n  {}: {}", host.name, told(&error))),
+        );
+    }
+    match away.is_empty() {
+        true => Ok(()),
+        false => Err(format!("everything else is done, but these workers were left out:{away}\nRun the same command again once they are back.").into()),
+    }
+}
 
-    if let Some(founding) = &founding {
+impl Up<'_> {
+    async fn found(&self, objects: Objects) -> Result<()> {
+        let Self {
+            site,
+            request,
+            operator,
+            ..
+        } = self;
+        let admin = site.state.kubeconfig();
+        let preflight = Preflight::new(
+            site,
+            objects,
+            admin.as_ref().map(|admin| &*admin.ca_pem),
+            true,
+        )?;
+        // The founders are checked again with their scripts, and may be erased before.
+        let options = Options {
+            again: true,
+            ..request.options.clone()
+        };
+        let checked = Delivery::check(&site.ssh, &preflight.targets, &options).await?;
+        if request.run == Run::Dry {
+            checked.describe();
+            say(
+                site.name(),
+                &format!("would be founded, and get {}", self.program.image),
+            );
+            return Ok(());
+        }
+        let earlier = match &admin {
+            Some(admin) => {
+                Attempt::find(site, attempt::identity(self.control_plane, admin)).await?
+            }
+            None => Attempt::default(),
+        };
+        let founding = Founding::new(site, self.control_plane, &earlier)?;
+        site.state
+            .add_recipients(request.recipients, &site.manifest)?;
+        let control_plane = async {
+            let cluster = founding.deliver(&earlier, request.options).await?;
+            let is_due = operator.installed(&cluster).await? == Installed::Outdated;
+            if is_due {
+                step("define the kinds", operator.prepare(&cluster, &site.state)).await?;
+            }
+            step("apply the manifest", cluster.apply_manifest(&site.manifest)).await?;
+            step("hand over the keys", founding.hand_over(&cluster)).await?;
+            if is_due {
+                step("install the operator", operator.install(&cluster)).await?;
+            }
+            Result::<_>::Ok(cluster)
+        };
+        let workers = async {
+            checked.prepare(&preflight.installations).await;
+            Ok(())
+        };
+        let (cluster, ()) = try_join(control_plane, workers).await?;
+        drop(checked);
+        self.complete(&cluster, founding.into_founders()).await
+    }
+
+    async fn update(&self, objects: Objects) -> Result<()> {
+        let Self {
+            site,
+            request,
+            operator,
+            ..
+        } = self;
+        let access = site.access().await?;
+        let cluster = site.cluster(&access).await?;
+        let installed = operator.installed(&cluster).await?;
+        let (stored, pools) = self.stored(&cluster).await?;
+        let review = stored
+            .map(|stored| review::review(&site.manifest, &stored, &pools))
+            .unwrap_or_default();
+        self.try_manifest(&cluster, installed).await?;
+        self.check(objects, &access.ca_pem, &review.added).await?;
+        for name in &review.removed {
+            say(
+                name,
+                "is no longer in the manifest, so the cluster drains and removes it",
+            );
+        }
+        if request.run == Run::Dry {
+            return self.describe(&cluster, installed).await;
+        } else if !review.removed.is_empty() {
+            confirm_if_attended(
+                &format!(
+                    "Remove {} from {}?",
+                    Vec::from_iter(review.removed).join(", "),
+                    site.name()
+                ),
+                request.has_agreed,
+            )?;
+        }
+        site.state
+            .add_recipients(request.recipients, &site.manifest)?;
+        step("bring the image", self.bring_image(installed, &pools)).await?;
+        if installed == Installed::Outdated {
+            step("define the kinds", operator.prepare(&cluster, &site.state)).await?;
+        }
+        step("apply the manifest", cluster.apply_manifest(&site.manifest)).await?;
+        if installed == Installed::Outdated {
+            step("install the operator", operator.install(&cluster)).await?;
+        }
+        self.complete(&cluster, BTreeSet::new()).await
+    }
+
+    async fn complete(&self, cluster: &Cluster<'_>, founders: BTreeSet<String>) -> Result<()> {
+        let (site, name) = (self.site, self.site.name());
+        let save = async |client| site.state.refresh(&client, name, site.namespace()).await;
+        step("save the keys", cluster.wait(name, save)).await?;
         step(
-            "set up the founders",
-            founding.deliver(ssh, hosts, manifest.uses_vxlan(), options),
+            "set up the other machines",
+            completion::complete(site, cluster, founders, self.request.options),
         )
         .await?;
+        // The copy has the members that have just joined, too.
+        cluster.wait(name, save).await?;
+        if let (Some(stored), pools) = self.stored(cluster).await? {
+            pools
+                .iter()
+                .filter_map(|pool| protection::advice(&stored, pool))
+                .for_each(|advice| say("warning", &advice));
+        }
+        Ok(())
     }
-    let cluster = site.cluster(&access).await?;
-    let operator = Operator::new(&resolved, &program);
-    let is_due = operator.is_due(&cluster).await?;
-    if is_due && founding.is_none() {
-        step(
-            "bring the image",
-            deliver::bring_image(ssh, &site.hosts_with_agents(), &program),
-        )
-        .await?;
+
+    /// The ControlPlane as the cluster has it, and all of its pools.
+    async fn stored(
+        &self,
+        cluster: &Cluster<'_>,
+    ) -> Result<(Option<crd::ControlPlane>, Vec<NodePool>)> {
+        let (name, namespace) = (self.site.name(), self.site.namespace());
+        let read = async |client: Client| {
+            let Some(object) = Api::namespaced(client.clone(), namespace)
+                .get_opt(name)
+                .await?
+            else {
+                return Ok((None, Vec::new()));
+            };
+            let mut pools = Api::<NodePool>::namespaced(client, namespace)
+                .list(&ListParams::default())
+                .await?
+                .items;
+            pools.retain(|pool| pool.spec.control_plane_ref.name == name);
+            Ok((Some(object), pools))
+        };
+        Ok(cluster.wait(name, read).await?)
     }
-    if is_due {
-        step("define the kinds", operator.prepare(&cluster, state)).await?;
+
+    /// Has the API server judge the objects. Definitions that are about to be replaced may lack fields of this build.
+    async fn try_manifest(&self, cluster: &Cluster<'_>, installed: Installed) -> Result<()> {
+        let manifest = &self.site.manifest;
+        let own = apply::own(manifest)
+            .into_iter()
+            .filter(|_| installed != Installed::Outdated || self.request.run == Run::Dry);
+        for object in apply::contents(manifest).into_iter().chain(own) {
+            let effect = cluster
+                .wait(self.site.name(), async |client| {
+                    object.apply(client, Run::Dry).await
+                })
+                .await;
+            match (
+                effect.map_err(|why| format!("nothing was changed: {why}"))?,
+                self.request.run,
+            ) {
+                (Effect::Creates, Run::Dry) => say(&object.title, "would be created"),
+                (Effect::Changes, Run::Dry) => say(
+                    &object.title,
+                    "would be applied; seedbed plan -f FILE shows what follows from that",
+                ),
+                _ => {}
+            }
+        }
+        Ok(())
     }
-    step("apply the manifest", cluster.apply_manifest(manifest)).await?;
-    if let Some(founding) = &founding {
-        step("hand over the keys", founding.hand_over(&cluster)).await?;
+
+    /// Checks the machines with these names, which the cluster has yet to hear of.
+    async fn check(&self, objects: Objects, ca_pem: &str, added: &BTreeSet<String>) -> Result<()> {
+        let site = self.site;
+        if added.is_empty() {
+            return Ok(());
+        }
+        let mut targets = Preflight::new(site, objects, Some(ca_pem), false)?.targets;
+        targets.retain(|target| added.contains(&target.host.name));
+        site.ssh
+            .connect_all(
+                site.servers()
+                    .iter()
+                    .chain(targets.iter().map(|target| &target.host)),
+            )
+            .await;
+        targets.retain(|target| !site.is_away(&target.host));
+        let checked = Delivery::check(&site.ssh, &targets, self.request.options).await?;
+        if self.request.run == Run::Dry {
+            checked.describe();
+        }
+        Ok(())
     }
-    if is_due {
-        step("install the operator", operator.install(&cluster)).await?;
+
+    /// The rest of what a real run would do.
+    async fn describe(&self, cluster: &Cluster<'_>, installed: Installed) -> Result<()> {
+        let site = self.site;
+        if installed == Installed::Outdated {
+            say(
+                RELEASE,
+                &format!("{} would be installed", self.program.image),
+            );
+        }
+        let awaited = async |client| completion::awaited(&client, site, &BTreeSet::new()).await;
+        let mut targets = cluster.wait(site.name(), awaited).await?;
+        site.ssh
+            .connect_all(targets.iter().map(|target| &target.host))
+            .await;
+        targets.retain(|target| !site.is_away(&target.host));
+        Delivery::check(&site.ssh, &targets, self.request.options)
+            .await?
+            .describe();
+        Ok(())
     }
-    let save = async |client| state.refresh(&client, name, namespace).await;
-    step("save the keys", cluster.wait(name, save)).await?;
-    let founders = founding.map(Founding::into_founders).unwrap_or_default();
-    step(
-        "set up the other machines",
-        complete(&cluster, manifest, founders, ssh, options),
-    )
-    .await?;
-    // The copy has the members that have just joined, too.
-    Ok(cluster.wait(name, save).await?)
+
+    /// Brings it to all machines that answer, or else to the workers of pools that may have missed it.
+    async fn bring_image(&self, installed: Installed, pools: &[NodePool]) -> Result<()> {
+        let (site, mut hosts) = (self.site, self.site.hosts_with_agents());
+        let statuses = pools.iter().filter_map(|pool| pool.status.as_ref());
+        let lagging = statuses.filter(|status| {
+            !(is_true(&status.conditions, UP_TO_DATE)
+                && is_true(&status.conditions, AGENTS_CONNECTED))
+        });
+        let lagging: BTreeSet<&str> = lagging
+            .flat_map(|status| &status.machines)
+            .map(|row| &*row.name)
+            .collect();
+        hosts.retain(|host| {
+            installed == Installed::Outdated
+                || (installed == Installed::Same && lagging.contains(&*host.name))
+        });
+        site.ssh.connect_all(hosts.iter()).await;
+        hosts.retain(|host| !site.is_away(host));
+        Ok(deliver::bring_image(&site.ssh, &hosts, self.program).await?)
+    }
 }
 
 /// Whether the cluster has yet to get its keys from here. New keys are only made if no machine runs a cluster.
@@ -94,12 +342,14 @@ async fn is_new(site: &Site) -> Result<bool> {
     Ok(!answers.iter().any(|(_, facts)| facts.is("agent")))
 }
 
-/// Resolves the control plane, whose agents get this `image`. Refuses what could not manage itself.
-fn resolve(manifest: &Manifest, image: &str) -> Result<ControlPlane> {
+/// Resolves the objects, whose agents get this `image`. Refuses what could not manage itself.
+fn resolve(manifest: &Manifest, image: &str) -> Result<Objects> {
+    apply::check(manifest)?;
     let object = &manifest.control_planes[0];
     let mut with_image = manifest.clone();
     with_image.give_agents(image);
-    let resolved = objects::resolve(&with_image)?.control_planes.remove(0);
+    let objects = objects::resolve(&with_image)?;
+    let resolved = &objects.control_planes[0];
     let strategy = object
         .spec
         .rollout
@@ -117,7 +367,7 @@ fn resolve(manifest: &Manifest, image: &str) -> Result<ControlPlane> {
         for (name, content) in manifest.addons() {
             addon::objects(&content).map_err(|error| format!("spec.addons[{name}] {error}"))?;
         }
-        return Ok(resolved);
+        return Ok(objects);
     };
     Err(wrong.into())
 }

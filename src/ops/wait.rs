@@ -8,7 +8,7 @@ use tokio::time::{sleep, timeout};
 use crate::conditions::{READY, STALLED, is_true};
 use crate::crd::{ControlPlane, ControlPlaneStatus};
 use crate::deliver::trouble::Cause;
-use crate::reporter::say;
+use crate::reporter::Progress;
 use crate::runtime::clock::Clock;
 
 const PAUSE: Duration = Duration::from_millis(300);
@@ -72,6 +72,7 @@ impl<'a> Waiter<'a> {
         let (about, clock) = (self.about, Clock::system());
         let (mut last, mut since, mut is_said) = (String::new(), clock.monotonic(), false);
         let (mut next_look, mut found, mut told) = (since + LOOK, Vec::new(), BTreeSet::new());
+        let progress = Progress(about);
         loop {
             let (text, limit) = match attempt().await {
                 Ok(done) => return Ok(done),
@@ -82,7 +83,8 @@ impl<'a> Waiter<'a> {
             if text != last {
                 (last, since, is_said) = (text, clock.monotonic(), false);
             }
-            let awaited = last.trim_start_matches("waiting for ");
+            let plain = super::words::plain(&last);
+            let awaited = plain.trim_start_matches("waiting for ");
             let waited = clock.monotonic().saturating_sub(since);
             if waited > limit {
                 let lines = found
@@ -94,7 +96,7 @@ impl<'a> Waiter<'a> {
                 ));
             }
             if waited > QUIET && !std::mem::replace(&mut is_said, true) {
-                say(about, &format!("waiting: {awaited}"));
+                progress.show(&format!("waiting: {awaited}"));
             }
             if clock.monotonic() > next_look {
                 found = timeout(LOOK, Box::pin(causes())).await.unwrap_or_default();

@@ -118,6 +118,10 @@ impl Reporter for Log {
         Ok(String::new())
     }
 
+    fn is_attended(&self) -> bool {
+        false
+    }
+
     fn finished(&self, step: &str) -> bool {
         let mut steps = self.steps.borrow_mut();
         let is_known = steps.iter().any(|known| known == step);

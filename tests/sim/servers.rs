@@ -42,6 +42,8 @@ struct State {
     uploads: BTreeMap<String, Vec<u8>>,
     images: Vec<String>,
     restore_lock: Vec<u8>,
+    /// The note of a founding that has not served yet.
+    founding: Option<String>,
     /// How often a script has changed it.
     deliveries: usize,
 }
@@ -81,7 +83,20 @@ impl Servers {
         let facts = facts(&name, address, machine, state);
         match text {
             include_str!("../../src/deliver/facts.sh") => return facts,
-            include_str!("../../src/deliver/trouble.sh") => {}
+            include_str!("../../src/deliver/trouble.sh")
+            | include_str!("../../src/deliver/probe.sh") => {}
+            include_str!("../../src/ops/up/attempt.sh") => match arguments {
+                ["begin", _, note] if machine.is_none() => {
+                    state.founding = Some((*note).to_owned())
+                }
+                ["end"] => state.founding = None,
+                _ => {}
+            },
+            // No simulated machine lacks a program.
+            r#"s=$(cat) && eval "$s""# => {}
+            r#"[ ! -e "$1/$2" ] || echo yes"# => {
+                return lines("has", state.uploads.get(arguments[1]).map(|_| "yes"));
+            }
             include_str!("../../src/deliver/start.sh") => {
                 deliver(&mut world, (&name, address), state, arguments)
             }
@@ -163,6 +178,7 @@ fn facts(name: &str, address: IpAddr, machine: Option<&Machine>, state: &State) 
     );
     text +=
         &(lines("program", ["ip", "curl", "tar", "gzip", "ctr"]) + &lines("image", &state.images));
+    text += &lines("founding", &state.founding);
     if let Some(machine) = machine {
         text += &format!(
             "@identity {}\n@kubernetes yes\n@kubelet {}\n",

@@ -96,7 +96,7 @@ fn of_control_plane(spec: &ControlPlaneSpec, restarts: &Restarts) -> Vec<Notice>
     }
     if restarts.class > RolloutClass::Kubelet {
         let text =
-            "may stand still for up to 20 s, until a controller manager and a scheduler lead again";
+            "may pause for up to 20 s, until a controller manager and a scheduler lead again";
         notices.push(("controllers", text.to_owned()));
     }
     notices.extend(pods(spec, restarts).map(|text| ("pods", text)));
@@ -139,6 +139,7 @@ fn api(spec: &ControlPlaneSpec, restarts: &Restarts) -> String {
         (.., 0) => {
             "requests fail until the load balancer has noticed, because the API server closes its port at once".to_owned()
         }
+        _ if spec.endpoint.as_ref().is_some_and(|endpoint| endpoint.virtual_ip.is_some()) => "no request fails".to_owned(),
         _ => format!("no request fails if the load balancer asks /readyz, and notices within {delay} s"),
     }
 }

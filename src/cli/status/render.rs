@@ -7,11 +7,13 @@ use kube::ResourceExt;
 use super::concerns;
 use super::overview::{Backups, Overview, advice, span};
 use crate::cli::output::Tone;
+use crate::conditions::MEMBERSHIP_SETTLED;
 use crate::controllers::backups::in_words;
 use crate::crd::{MachineConfigFormat, MachineStatus, MemberStatus};
 use crate::domain::NodeName;
 use crate::objects::ledger::is_restored;
 use crate::objects::names;
+use crate::ops::words::plain;
 use crate::pki::secret_names;
 use crate::report::control_plane::{Report, View, summary};
 use crate::report::etcd_cluster::Health;
@@ -39,7 +41,7 @@ impl Item {
             } else {
                 ("├─ ", "│  ")
             };
-            *out += &format!("{indent}{branch}{}\n", item.text);
+            *out += &format!("{indent}{branch}{}\n", plain(&item.text));
             item.write(&format!("{indent}{trunk}"), out);
         }
     }
@@ -241,6 +243,7 @@ fn condition(condition: &Condition) -> Item {
     let text = format!("{not}{} ({})", condition.type_, condition.reason);
     Item::leaf(match condition.message.as_str() {
         "" => text,
+        message if condition.type_ == MEMBERSHIP_SETTLED => message.to_owned(),
         message => format!("{text}: {message}"),
     })
 }
@@ -270,21 +273,17 @@ fn etcd(view: &View, health: Option<&Health<'_>>) -> Item {
     if let Some(leader) = health.leader {
         text += &format!(", {leader} leads");
     }
-    if let Some(id) = health.cluster_id {
-        text += &format!(", cluster ID {id}");
-    }
     let mut below: Vec<Item> = health.problem.into_iter().map(condition).collect();
     below.extend(health.unhealthy.iter().copied().map(member));
     Item { text, below }
 }
 
 fn member(member: &MemberStatus) -> Item {
-    let mut text = member.name.clone();
-    if let Some(id) = &member.id {
-        text += &format!(" (member {id})");
-    }
-    text += ": ";
-    text += member.message.as_deref().unwrap_or("healthy");
+    let mut text = format!(
+        "{}: {}",
+        member.name,
+        member.message.as_deref().unwrap_or("healthy")
+    );
     if !member.alarms.is_empty() {
         text += &format!("; alarms: {}", member.alarms.join(", "));
     }

@@ -1,7 +1,7 @@
 //! Each check fails for its own fact, names a fix, and passes otherwise.
 
 use super::*;
-use crate::deliver::Host;
+use crate::deliver::{Host, Network, NodeState};
 use crate::machine_config::script::{Identity, Needs};
 
 const SERVER: &str = "@hostname cp-1\n@architecture x86_64\n@machine-id one\n@memory 4000000\n@disk 9000000 20000000 /\n@glibc 2.99\n\
@@ -17,7 +17,12 @@ fn target() -> Target {
             hostname: Some("CP-1".to_owned()),
         },
         joined: None,
-        uses_vxlan: true,
+        node: NodeState::Fine,
+        network: Network {
+            uses_vxlan: true,
+            ..Network::default()
+        }
+        .into(),
         script: String::new().into(),
         needs: Needs {
             identity: Identity {
@@ -71,6 +76,8 @@ fn each_fact_fails_its_own_check() {
         ("@disk", "@disk 1000 2000 /", Check::Disk),
         ("", "@disk 3000000 20000000 /var/lib/kubelet", Check::Disk),
         ("", "@port 192B", Check::Ports),
+        ("", "@containerd-root /data/containerd", Check::Leftovers),
+        ("", "@read-only-usr yes", Check::Programs),
         ("@program curl", "", Check::Programs),
         ("", "@containerd 1.6.20~ds1", Check::Containerd),
         ("", "@kubelet v1.35.0", Check::Kubelet),
@@ -87,8 +94,11 @@ fn each_fact_fails_its_own_check() {
     let mut late = facts("", "");
     late.skew = -31;
     assert_eq!(found(&target(), &late), [(Some(Check::Clock), false)]);
-    let leased = facts("@address", "@address 10.0.0.11/24 dynamic\n@firewall ufw");
-    let warnings = [Check::Firewall, Check::Address].map(|check| (Some(check), true));
+    let leased = facts(
+        "@address",
+        "@address 10.0.0.11/24 dynamic\n@cni /etc/cni/net.d/10-calico.conflist",
+    );
+    let warnings = [Check::Leftovers, Check::Address].map(|check| (Some(check), true));
     assert_eq!(found(&target(), &leased), warnings);
 }
 
@@ -108,7 +118,7 @@ fn etcd_and_the_download_of_kubelets_need_curl_and_the_installation_takes_wget()
 fn other_thresholds_and_other_network_plugins_need_less() {
     let mut target = target();
     target.needs.sets_eviction = true;
-    target.uses_vxlan = false;
+    target.network = Network::default().into();
     let facts = facts("@disk", "@disk 3000000 20000000 /\n@missing-module vxlan");
     assert_eq!(found(&target, &facts), [(Some(Check::Modules), true)]);
 }

@@ -18,6 +18,7 @@ use super::review;
 use crate::crd::Check;
 use crate::domain::{ControlPlane, elements, is_below, show};
 use crate::machine::{KUBELET_CONFIG, MachinePod, MachineSpec, NodeFile};
+use crate::objects::names::ANNOTATION_PROTECTED;
 use crate::ops::import::translate;
 use crate::ops::machines::Rendered;
 use crate::ops::manifest::{self, Manifest};
@@ -97,7 +98,9 @@ impl<'a> Draft<'a> {
         for object in &mut draft.objects {
             object["metadata"]["namespace"] = namespace.into();
             object["spec"]["agent"] = json!({"enabled": true});
-            object["spec"]["rollout"] = json!({"strategy": "InPlace", "approval": "Manual"});
+            object["metadata"]["annotations"][ANNOTATION_PROTECTED] = "true".into();
+            object["spec"]["rollout"] =
+                json!({"strategy": "InPlace", "approval": "Manual", "onDrainTimeout": "Wait"});
             object["spec"]["machineConfig"] = json!({"format": "Script"});
         }
         Ok(draft)

@@ -15,13 +15,15 @@ use super::survey::{Survey, calls, inventories};
 use super::{Request, Result, examine, marks, obstacles};
 use crate::conditions::{AGENTS_CONNECTED, READY, UP_TO_DATE, is_true};
 use crate::crd::{ControlPlane, NodePool};
-use crate::deliver::{self, Delivery, Program, Ssh};
+use crate::deliver::{self, Delivery, NodeState, Program, Ssh};
 use crate::domain::shell_word;
 use crate::machine::AGENT_MANIFEST;
+use crate::objects::names::ANNOTATION_PROTECTED;
 use crate::ops::access::Access;
+use crate::ops::apply;
 use crate::ops::cluster::{Cluster, TIMEOUT};
 use crate::ops::manifest::Manifest;
-use crate::ops::operator::Operator;
+use crate::ops::operator::{Installed, Operator};
 use crate::ops::seed::Seed;
 use crate::ops::state::State;
 use crate::ops::transfer::transfer;
@@ -36,6 +38,8 @@ pub(crate) async fn take_over(
     ssh: &Ssh,
 ) -> Result<String> {
     obstacles::of_manifest(&manifest)?;
+    apply::check(&manifest)?;
+    apply::note(&mut manifest);
     let (name, namespace) = (
         manifest.control_planes[0].name_any(),
         manifest.namespace().unwrap_or_default(),
@@ -69,7 +73,7 @@ pub(crate) async fn take_over(
         )
         .await?;
         let annotations = manifest.control_planes[0].annotations_mut();
-        annotations.insert("seedbed.dev/protected".to_owned(), "true".to_owned());
+        annotations.insert(ANNOTATION_PROTECTED.to_owned(), "true".to_owned());
     }
     step("label the Nodes", marks::nodes(&workload, &review)).await?;
     step("mark kube-proxy", marks::kube_proxy(&workload, &review)).await?;
@@ -94,7 +98,7 @@ pub(crate) async fn take_over(
     };
     let save = async || state.refresh(&seed.client(), &name, &namespace).await;
     Waiter::new(&name, TIMEOUT).until(save).await?;
-    Ok(state.summary(&name, &namespace))
+    Ok(state.summary(&name))
 }
 
 /// An earlier run may have stored other leaves than this one has issued.
@@ -188,8 +192,8 @@ async fn install(
         .collect();
     let access = Access::of(&workload.ca_pem, &workload.identity);
     let cluster = Cluster::reach(review.control_plane(), &access, ssh, &hosts).await?;
-    let operator = Operator::new(review.control_plane(), program);
-    if operator.is_due(&cluster).await? {
+    let operator = Operator::new(review.control_plane(), &manifest.control_planes[0], program);
+    if operator.installed(&cluster).await? == Installed::Outdated {
         deliver::bring_image_if(ssh, &hosts, program, "kubernetes").await?;
         operator.prepare(&cluster, state).await?;
         operator.install(&cluster).await?;
@@ -214,7 +218,10 @@ async fn add_agents(
     let (secrets, mut targets) = (Api::namespaced(seed.client(), &seed.namespace), Vec::new());
     for inventory in inventories(&stored) {
         for host in &inventory.hosts {
-            targets.push(inventory.awaited_target(&secrets, host).await?);
+            // An adoption restarts no kubelet.
+            targets
+                .push_mut(inventory.awaited_target(&secrets, host).await?)
+                .node = NodeState::Fine;
         }
     }
     let delivery = Delivery::check(ssh, &targets, args.options).await?;
@@ -232,7 +239,8 @@ async fn add_agents(
                 (!found.files.contains_key(AGENT_MANIFEST)).then_some(script)
             });
     survey.write(scripts.collect(), "noting its files").await?;
-    Ok(delivery.run().await?)
+    delivery.run().await?;
+    Ok(())
 }
 
 /// Waits until the operator has heard from all agents, and finds nothing to change unless it `renews` certificates.

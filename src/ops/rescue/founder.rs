@@ -103,16 +103,17 @@ pub(super) async fn deliver(rescue: &Rescue<'_>, approved: &Approved) -> Result<
         .1
         .assemble(rendered.size_budget_bytes)?;
     let host = site.servers().iter().find(|host| host.name == founder.name);
-    let target = host.and_then(|host| Target::new(host.clone(), config.user_data.clone()));
-    let mut target = target.ok_or_else(|| {
+    let target =
+        host.and_then(|host| Target::new(host.clone(), config.user_data.clone(), &site.network));
+    let target = target.ok_or_else(|| {
         format!(
             "the manifest has no script for {}; put it back",
             founder.name
         )
     })?;
-    target.uses_vxlan = manifest.uses_vxlan();
-    Ok(Delivery::check(&site.ssh, &[target], options)
+    Delivery::check(&site.ssh, &[target], options)
         .await?
         .run()
-        .await?)
+        .await?;
+    Ok(())
 }

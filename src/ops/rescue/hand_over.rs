@@ -20,7 +20,7 @@ use crate::crd::{ControlPlane, EtcdCluster, EtcdRestore, EtcdRestoreStatus, Rest
 use crate::deliver::{self, Program};
 use crate::domain::{peer_url, rfc3339};
 use crate::objects::{ledger, names};
-use crate::ops::operator::{self, Operator, label_founder};
+use crate::ops::operator::{self, Installed, Operator, label_founder};
 use crate::ops::wait::{Wait, of_status};
 use crate::ops::{Result, completion};
 use crate::reporter::say;
@@ -88,8 +88,8 @@ impl<'a> HandOver<'a> {
         if approved.backup().is_some() || answering.clone().any(Machine::is_blank) {
             // Blank machines can only get this build, and a backup may have an older one.
             let program = Program::read(request.options.binary.as_deref())?;
-            let operator = Operator::new(&site.control_plane, &program);
-            if operator.is_due(cluster).await? {
+            let operator = Operator::new(&site.control_plane, site.object(), &program);
+            if operator.installed(cluster).await? == Installed::Outdated {
                 let hosts: Vec<_> = answering.map(|one| one.host.clone()).collect();
                 deliver::bring_image(&site.ssh, &hosts, &program).await?;
                 operator.prepare(cluster, &site.state).await?;
@@ -242,14 +242,7 @@ impl<'a> HandOver<'a> {
             .map(|one| one.host.name.clone())
             .collect();
         let is_back = async |client| self.is_back(client).await;
-        completion::set_up(
-            (cluster, &site.manifest),
-            done,
-            is_back,
-            &site.ssh,
-            request.options,
-        )
-        .await
+        completion::set_up(site, cluster, done, is_back, request.options).await
     }
 
     async fn is_back(&self, client: Client) -> Result<(), Wait> {

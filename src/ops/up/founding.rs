@@ -9,9 +9,10 @@ use kube::api::{Patch, PatchParams, PostParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
+use super::attempt::{self, Attempt};
 use crate::crd;
-use crate::deliver::{Delivery, Host, Options, Ssh, Target};
-use crate::domain::{ControlPlane, InitialCluster};
+use crate::deliver::{Delivery, Host, Options, Target};
+use crate::domain::{ControlPlane, InitialCluster, Member, sha256_hex};
 use crate::machine_config::MachineConfig;
 use crate::membership::LedgerRecord;
 use crate::objects::kept::{self, Kept};
@@ -21,20 +22,20 @@ use crate::ops::access::Access;
 use crate::ops::cluster::Cluster;
 use crate::ops::keys::Keys;
 use crate::ops::machines::{self, Credentials, Holder};
-use crate::ops::manifest::Manifest;
 use crate::ops::objects::Objects;
 use crate::ops::operator::label_founder;
 use crate::ops::pki_folder::PkiFolder;
-use crate::ops::state::State;
+use crate::ops::site::Site;
 use crate::ops::wait::Wait;
 use crate::pki::Ca;
 use crate::pki::inventory::OperatorIdentity;
 use crate::pki::secret_names::{self, PkiSecret};
+use crate::reporter::{say, step};
 use crate::runtime::clock::Clock;
 use crate::workload::{self, Desired};
 
 pub(crate) struct Founding<'a> {
-    state: &'a State,
+    site: &'a Site,
     control_plane: &'a ControlPlane,
     pki: PkiFolder,
     members: InitialCluster,
@@ -45,12 +46,15 @@ pub(crate) struct Founding<'a> {
 }
 
 impl<'a> Founding<'a> {
-    /// Makes the keys that are missing, and renders the machines.
-    pub(crate) fn new(
-        state: &'a State,
-        manifest: &Manifest,
+    /// Makes the keys that are missing, and renders the machines. `earlier` has those that an earlier run has set up.
+    pub(super) fn new(
+        site: &'a Site,
         control_plane: &'a ControlPlane,
+        earlier: &Attempt<'_>,
     ) -> Result<Self, Box<dyn Error>> {
+        let Site {
+            state, manifest, ..
+        } = site;
         let (pki, now) = (PkiFolder::open(&state.pki()?)?, Clock::system().now());
         for secret in PkiSecret::adoptable(&manifest.control_planes[0].spec) {
             let name = secret.name(&control_plane.name);
@@ -59,18 +63,31 @@ impl<'a> Founding<'a> {
                 pki.store(&name, data)?;
             }
         }
-        let keys = pki.complete(Holder::ControlPlane(control_plane), now)?;
-        if let Some(warning) = keys.warning(Holder::ControlPlane(control_plane)) {
-            crate::reporter::say("warning", &warning);
+        let holder = Holder::ControlPlane(control_plane);
+        let keys = pki.complete(holder, now)?;
+        if let Some(warning) = keys.warning(holder) {
+            say("warning", &warning);
         }
-        let members = keys.founding(&control_plane.machines[0]);
-        if let Some(problem) = ledger::moved(&control_plane.machines, &members) {
-            let path = state.path().display();
-            return Err(format!(
-                "{} differs from what machines were set up with; put it back until the cluster runs. To begin again instead, reset the machines and delete {path}",
-                problem.path
-            )
-            .into());
+        let mut members = keys.founding(&control_plane.machines[0]);
+        let founders: Vec<Member> = control_plane.machines.iter().map(Member::founder).collect();
+        if earlier.has_never_run() && !members.members.is_empty() && members.members != founders {
+            for gone in members
+                .members
+                .iter()
+                .filter(|one| site.hosts.iter().all(|host| host.name != one.machine))
+            {
+                say(
+                    &gone.machine,
+                    "warning: it has left the manifest, and still has the cluster's keys; reinstall it, or erase it with seedbed reset",
+                );
+            }
+            pki.forget_founding(holder)?;
+            members = pki
+                .complete(holder, now)?
+                .founding(&control_plane.machines[0]);
+        } else if let Some(problem) = ledger::moved(&control_plane.machines, &members) {
+            let path = problem.path;
+            return Err(format!("{path} differs from what the cluster runs with; put it back until seedbed up has finished").into());
         }
         let objects = Objects {
             etcd_clusters: Vec::new(),
@@ -86,7 +103,7 @@ impl<'a> Founding<'a> {
             }
         }
         Ok(Self {
-            state,
+            site,
             control_plane,
             pki,
             members,
@@ -95,24 +112,54 @@ impl<'a> Founding<'a> {
         })
     }
 
-    /// Checks the founders, and sets them up.
-    pub(crate) async fn deliver(
+    /// Checks the founders, and sets them up. Returns once the cluster answers at its endpoint.
+    pub(super) async fn deliver(
         &self,
-        ssh: &Ssh,
-        hosts: &[Host],
-        uses_vxlan: bool,
+        earlier: &Attempt<'_>,
         options: &Options,
-    ) -> Result<(), Box<dyn Error>> {
+    ) -> Result<Cluster<'a>, Box<dyn Error>> {
+        let Site {
+            ssh,
+            network,
+            state,
+            ..
+        } = self.site;
         let target = |host: &Host| {
-            let config = self.configs.get(&host.name)?;
-            let mut target = Target::new(host.clone(), config.user_data.clone())?;
-            target.uses_vxlan = uses_vxlan;
-            Some(target)
+            Target::new(
+                host.clone(),
+                self.configs.get(&host.name)?.user_data.clone(),
+                network,
+            )
         };
-        let targets: Vec<Target> = hosts.iter().filter_map(target).collect();
-        let delivery = Delivery::check(ssh, &targets, options).await?;
-        self.state.note_delivery(&self.admin()?)?;
-        Ok(delivery.run().await?)
+        let targets: Vec<Target> = self.site.servers().iter().filter_map(target).collect();
+        let hash = sha256_hex(
+            self.configs
+                .values()
+                .map(|config| sha256_hex(&config.user_data))
+                .collect::<String>(),
+        );
+        let admin = self.admin()?;
+        let identity = attempt::identity(self.control_plane, &admin);
+        let set_up = async {
+            earlier.erase_unless(self.site, &hash).await?;
+            let delivery = Delivery::check(ssh, &targets, options).await?;
+            let founders: Vec<_> = targets
+                .iter()
+                .filter_map(|target| ssh.connected(&target.host.destination))
+                .collect();
+            state.note_delivery(&admin)?;
+            attempt::begin(&founders, &identity, &hash).await?;
+            delivery.run().await?;
+            Ok::<_, Box<dyn Error>>(founders)
+        };
+        let founders = step("set up the founders", set_up).await?;
+        let cluster = self.site.cluster(&self.access()?).await?;
+        step(
+            "reach the endpoint",
+            attempt::end(&cluster, &founders, &identity),
+        )
+        .await?;
+        Ok(cluster)
     }
 
     pub(crate) fn into_founders(self) -> BTreeSet<String> {
@@ -131,11 +178,11 @@ impl<'a> Founding<'a> {
     }
 
     /// Access that needs no role: the administrators' does not exist yet.
-    pub(crate) fn access(&self) -> Result<Access, Box<dyn Error>> {
+    fn access(&self) -> Result<Access, Box<dyn Error>> {
         let (name, mut ca) = (&self.control_plane.name, Secret::default());
         let secret = secret_names::ca(name, Ca::Cluster);
         (ca.data, ca.metadata.name) = (self.pki.load(&secret)?, Some(secret));
-        let source = self.state.path().display().to_string();
+        let source = self.site.state.path().display().to_string();
         Keys::new(source, name, [ca], None).client(OperatorIdentity::WorkloadAdmin)
     }
 

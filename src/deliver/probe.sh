@@ -1,0 +1,80 @@
+# Tries what a machine has to reach, prints lines "@NAME VALUE", and leaves nothing behind.
+#   listen UDP_PORT TCP_PORT...   answers at these ports, for two minutes at most
+#   try                           tries each line of its input
+#   end                           prints who has sent to the UDP port, and stops listening
+# shellcheck shell=sh
+heard=/run/seedbed-probe
+exec 2>/dev/null
+
+# reach KIND URL OPTION...
+reach() {
+    kind=$1 url=$2
+    shift 2
+    if command -v curl >/dev/null; then
+        said=$(curl -gsSL -o /dev/null -m 8 -r 0-0 --max-filesize 9999 "$@" "$url" 2>&1)
+        # 63: it is larger, and so it is there.
+        case $? in 0 | 63) return ;; esac
+    else
+        said=$(wget -nv --spider -t 1 -T 8 --no-check-certificate "$url" 2>&1)
+        case $kind$? in *0 | registry[68]) return ;; esac
+    fi
+    echo "@$kind $url $(echo "$said" | tail -n 1)"
+}
+
+use() {
+    export "${1?}" "$(echo "${1%%=*}" | tr '[:upper:]' '[:lower:]')=${1#*=}"
+}
+
+case $1 in
+listen)
+    systemctl stop seedbed-probe
+    command -v systemd-socket-activate >/dev/null || exit 0
+    udp=$2
+    shift 2
+    : >$heard
+    systemd-run -q --collect --unit seedbed-probe -p RuntimeMaxSec=120 -p "ExecStopPost=rm -f $heard" /bin/sh -c \
+        "systemd-socket-activate -d -l $udp sh -c 'exec cat <&3' >$heard & exec systemd-socket-activate -a $(printf ' -l %s' "$@") true"
+    for _ in $(seq 50); do
+        ss -Hltn "sport = $1" | grep -q . && ss -Hlun "sport = $udp" | grep -q . && echo "@listens yes" && break
+        sleep 0.05
+    done
+    ;;
+try)
+    # Downloads get the proxy of logins, and pulls that of containerd.
+    for_pulls=$(systemctl show -p Environment --value containerd | tr ' ' '\n' | grep -i '_proxy=')
+    for_downloads=$(grep -iE '^(https|no)_proxy=' /etc/environment | tr -d "\"'")
+    unset https_proxy HTTPS_PROXY no_proxy NO_PROXY all_proxy ALL_PROXY
+    ! ufw status verbose | grep -qE '^Default: (deny|reject) \(incoming' || firewall=ufw
+    ! systemctl is-active -q firewalld || [ "$(firewall-cmd --get-default-zone)" = trusted ] || firewall=firewalld
+    [ ! "${firewall-}" ] || echo "@firewall $firewall"
+    while read -r what one two three; do
+        # shellcheck disable=SC2016
+        case $what in
+        proxy) for_pulls="$for_pulls $one" for_downloads="$for_downloads $one" ;;
+        tcp) (said=$(timeout 4 bash -c ': <"/dev/tcp/$1/$2"' bash "$one" "$two" 2>&1) || case $?$said in
+            127*) ;;
+            *refused*) echo "@refused $one $two" ;;
+            *) echo "@blocked $one $two" ;;
+            esac) & ;;
+        udp) bash -c 'for _ in 1 2 3; do echo "$3" >"/dev/udp/$1/$2"; sleep 0.1; done' bash "$one" "$two" "$three" & ;;
+        download) (for variable in $for_downloads; do use "$variable"; done && reach download "$one" -f) & ;;
+        registry)
+            own=$(sed -n "s/^ *\[host\.[\"']\([^\"']*\).*/\1/p" "/etc/containerd/certs.d/$one/hosts.toml" | head -n 1)
+            # containerd may have other CAs for it than curl has.
+            (for variable in $for_pulls; do use "$variable"; done && reach registry "${three:-${own:-$two}}/v2/" -k) &
+            ;;
+        range) case ${firewall-} in
+            ufw) ufw status | grep -qF "$one" ;;
+            firewalld) [ "$(firewall-cmd --get-zone-of-source="$one")" = trusted ] ;;
+            esac </dev/null || echo "@closed $one" ;;
+        esac
+    done
+    wait
+    command -v bash >/dev/null || echo "@mute yes"
+    ;;
+end)
+    sort -u $heard | head -n 64 | sed 's/^/@heard /'
+    systemctl stop seedbed-probe
+    ;;
+esac
+exit 0

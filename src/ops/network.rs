@@ -1,0 +1,75 @@
+//! What the machines of a manifest have to reach.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use seedbed_core::workload::addon::{self, AddonObject};
+use serde_json::Value;
+
+use super::inventory::Inventory;
+use super::manifest::Manifest;
+use crate::deliver::Network;
+use crate::domain::elements;
+
+/// `agent_port` is given if the operator runs on the servers.
+pub(crate) fn of(manifest: &Manifest, agent_port: Option<u16>) -> Rc<Network> {
+    let pools = manifest.node_pools.iter();
+    let etcd_clusters = manifest.etcd_clusters.iter();
+    let mut network = Network {
+        workers: pools
+            .flat_map(|pool| Inventory::of_pool(pool, None).hosts)
+            .collect(),
+        servers: etcd_clusters
+            .flat_map(|one| Inventory::of_etcd_cluster(one).hosts)
+            .collect(),
+        has_etcd: true,
+        agent_port,
+        ..Network::default()
+    };
+    if let Some(object) = manifest.control_planes.first() {
+        let (spec, ranges) = (
+            &object.spec,
+            object.spec.network.clone().unwrap_or_default(),
+        );
+        let port = |given: Option<i32>| given.and_then(|port| port.try_into().ok()).unwrap_or(6443);
+        network.servers = Inventory::of_control_plane(object).hosts;
+        network.api_ports = spec
+            .machines
+            .iter()
+            .map(|one| (one.name.clone(), port(one.bind_port)))
+            .collect();
+        network.has_etcd = spec.has_stacked_etcd();
+        network.ranges = [ranges.pod_cidrs, ranges.service_cidrs]
+            .into_iter()
+            .flatten()
+            .flatten()
+            .collect();
+    }
+    for (_, content) in manifest.addons() {
+        let objects = addon::objects(&content).unwrap_or_default();
+        let mentions = |object: &AddonObject, text| object.value.to_string().contains(text);
+        let plugins = objects
+            .iter()
+            .filter(|one| one.kind == "DaemonSet" && mentions(one, "/etc/cni/net.d"));
+        network.images.extend(plugins.flat_map(images));
+        network.uses_vxlan |= memchr::memmem::find(&content, br#""Type": "vxlan""#).is_some();
+    }
+    Rc::new(network)
+}
+
+/// The images of the pods that an object makes.
+pub(crate) fn images(object: &AddonObject) -> BTreeSet<String> {
+    let pods = [
+        "/spec",
+        "/spec/template/spec",
+        "/spec/jobTemplate/spec/template/spec",
+    ];
+    let pods = pods
+        .into_iter()
+        .filter_map(|path| object.value.pointer(path));
+    let containers =
+        pods.flat_map(|pod| elements(&pod["initContainers"]).chain(elements(&pod["containers"])));
+    containers
+        .filter_map(|container: &Value| Some(container["image"].as_str()?.to_owned()))
+        .collect()
+}

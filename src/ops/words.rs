@@ -1,0 +1,37 @@
+//! Messages of the operator as people read them. The stored ones name rules and members, for `seedbed explain` and for programs.
+
+use std::sync::LazyLock;
+
+use regex::Regex;
+
+static REWORDED: LazyLock<Vec<(Regex, &str)>> = LazyLock::new(|| {
+    let all = [
+        (r#"[A-Z][0-9]+[a-z]? holds "[^"]*": "#, ""),
+        (
+            r"(^|: )([a-z0-9.-]+)(_[0-9]+)? has not started yet",
+            "${1}waiting for etcd to start on $2",
+        ),
+        (r"nothing listens at ([^ ;]+)", "no answer at $1"),
+    ];
+    all.into_iter()
+        .filter_map(|(pattern, text)| Some((Regex::new(pattern).ok()?, text)))
+        .collect()
+});
+
+pub(crate) fn plain(message: &str) -> String {
+    REWORDED
+        .iter()
+        .fold(message.to_owned(), |text, (pattern, new)| {
+            pattern.replace_all(&text, *new).into_owned()
+        })
+}
+
+#[test]
+fn rules_and_members_give_way_to_machines() {
+    let held = r#"I3 holds "promote learner 99e3da84e1d4811 of machine server-3": server-3_1 has not started yet"#;
+    assert_eq!(plain(held), "waiting for etcd to start on server-3");
+    assert_eq!(
+        plain("cp-1: nothing listens at 10.0.0.1:6443; x"),
+        "cp-1: no answer at 10.0.0.1:6443; x"
+    );
+}
