@@ -1,19 +1,28 @@
 //! `seedbed init`: asks servers over SSH, and prints a manifest for them. `draft` writes it, and is pure.
 
 mod draft;
+mod plugin;
+mod routes;
+mod server;
 
 use std::error::Error;
 use std::io::Write;
 use std::net::IpAddr;
+use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
+use ipnet::IpNet;
 
-use self::draft::{Cluster, Server};
+use self::draft::Cluster;
+use self::plugin::Plugin;
+use self::routes::Mirror;
+use self::server::Server;
 use super::args::SshConfig;
 use super::{manifest, objects};
 use crate::deliver::{self, Host};
 use crate::domain::KubeVersion;
 use crate::machine_config::script::Needs;
+use crate::ops::apply;
 use crate::ops::identity::{self, Recipient};
 use crate::reporter::say;
 use crate::versions;
@@ -21,7 +30,8 @@ use crate::versions;
 /// Print a manifest for servers that you reach with SSH.
 ///
 /// Asks each server for its name, its address and what kubeadm would detect, and changes nothing there. The cluster has agents,
-/// changes in place, keeps hourly backups on its machines, and has Flannel as its network. Review the manifest, and give it to `seedbed up`, or to a seed and then run
+/// changes in place, keeps hourly backups on its machines, and is protected from deletion.
+/// Review the manifest, and give it to `seedbed up`, or to a seed and then run
 /// `seedbed deliver`.
 #[derive(Args)]
 #[command(group(ArgGroup::new("api").args(["virtual_ip", "endpoint"]).multiple(true)))]
@@ -50,8 +60,24 @@ pub(super) struct Init {
     #[arg(short, long, default_value = "clusters")]
     namespace: String,
 
-    /// Kubernetes version. Default: the newest that this version of Seedbed knows.
-    #[arg(long, value_name = "VERSION")]
+    /// The network in which the machines reach each other, if they have several.
+    #[arg(long, value_name = "CIDR")]
+    network: Option<IpNet>,
+
+    /// The network plugin: flannel, none, or a file with the manifest of another one.
+    #[arg(long, value_name = "PLUGIN", default_value = "flannel")]
+    cni: PathBuf,
+
+    /// The machines' proxy for downloads, images and backups. Default: https_proxy in the first one's /etc/environment.
+    #[arg(long, value_name = "URL")]
+    proxy: Option<String>,
+
+    /// A mirror from which containerd pulls the images of a registry. Can be given several times.
+    #[arg(long = "registry-mirror", value_name = "REGISTRY=URL")]
+    mirrors: Vec<Mirror>,
+
+    /// Kubernetes version, such as v1.36.2, or 1.36 for its newest patch. Default: the newest that Seedbed knows.
+    #[arg(long, value_name = "VERSION", value_parser = version)]
     kubernetes_version: Option<KubeVersion>,
 
     /// Public key of age that can decrypt backups and keys. Can be given several times. Default: that of
@@ -63,10 +89,25 @@ pub(super) struct Init {
     pub ssh: SshConfig,
 }
 
+fn version(text: &str) -> Result<KubeVersion, String> {
+    let known = || {
+        versions::supported_minors()
+            .iter()
+            .map(|minor| format!("1.{minor}"))
+            .collect::<Vec<_>>()
+            .join(", ")
+    };
+    text.parse()
+        .ok()
+        .or_else(|| versions::meant(text))
+        .ok_or_else(|| format!("write a release of {}", known()))
+}
+
 pub(super) async fn init(args: Init, out: &mut impl Write) -> Result<(), Box<dyn Error>> {
     if args.hosts.len() > 1 && args.virtual_ip.is_none() && args.endpoint.is_none() {
         return Err("several machines need one address for their API; give --virtual-ip, or --endpoint for a load balancer".into());
     }
+    let plugin = Plugin::read(&args.cni)?;
     let host = |destination: &String| Host {
         name: destination.clone(),
         destination: destination.clone(),
@@ -87,7 +128,21 @@ pub(super) async fn init(args: Init, out: &mut impl Write) -> Result<(), Box<dyn
         .iter()
         .map(ToString::to_string)
         .collect();
-    let text = draft::manifest(&Cluster {
+    let found = servers[0]
+        .facts
+        .one("proxy")
+        .filter(|url| args.proxy.is_none() && !url.is_empty());
+    if found.is_some() {
+        say(
+            servers[0].destination,
+            "has a proxy in /etc/environment, which all machines get",
+        );
+    }
+    let cluster = Cluster {
+        network: args.network,
+        plugin: &plugin,
+        proxy: args.proxy.as_deref().or(found),
+        mirrors: &args.mirrors,
         recipients: &recipients,
         name: &args.name,
         namespace: &args.namespace,
@@ -96,15 +151,12 @@ pub(super) async fn init(args: Init, out: &mut impl Write) -> Result<(), Box<dyn
         endpoint: args.endpoint.as_deref(),
         control_plane: &servers[..args.hosts.len()],
         workers: &servers[args.hosts.len()..],
-    })?;
+    };
+    let text = draft::manifest(&cluster, say)?;
     let mut written = manifest::parse([Ok(("the manifest".to_owned(), text.clone().into()))])?;
     written.default_agent_images();
     objects::resolve(&written)?;
-    for server in servers
-        .iter()
-        .filter(|server| server.facts.is("kubernetes"))
-    {
-        say(server.destination, "warning: it is in a cluster already");
-    }
+    written.set_namespace(&args.namespace);
+    apply::check(&written)?;
     Ok(out.write_all(text.as_bytes())?)
 }

@@ -1,20 +1,23 @@
 //! The text of a manifest for servers, from what they have said. Pure.
 
+use std::error::Error;
 use std::fmt::Write;
 use std::net::{IpAddr, Ipv4Addr};
 
 use ipnet::IpNet;
-use serde_json::{Value, json};
+use serde_json::json;
 
-use crate::crd::rules::{RESERVED_MACHINE_ENDS, RESERVED_MACHINE_NAMES};
-use crate::deliver::facts::Facts;
-use crate::domain::{KubeVersion, NodeName};
-use crate::resolve::fields::CRI_SOCKET;
+use super::plugin::Plugin;
+use super::routes::{self, File, Mirror};
+use super::server::Server;
+use crate::deliver::READ_ONLY_USR;
+use crate::domain::{KubeVersion, show};
+use crate::objects::names::ANNOTATION_PROTECTED;
 
 #[cfg(test)]
 mod tests;
 
-/// Ranges of pods and of services. The first pair that no machine has a network in is taken.
+/// Ranges of pods and of services. The first pair that no machine has a network or a route in is taken.
 const RANGES: [[&str; 2]; 4] = [
     ["10.244.0.0/16", "10.96.0.0/12"],
     ["172.28.0.0/16", "172.29.0.0/16"],
@@ -32,234 +35,278 @@ pub(super) struct Cluster<'a> {
     pub recipients: &'a [String],
     pub control_plane: &'a [Server<'a>],
     pub workers: &'a [Server<'a>],
+    /// The one that the machines' addresses have to be in.
+    pub network: Option<IpNet>,
+    pub plugin: &'a Plugin,
+    pub proxy: Option<&'a str>,
+    pub mirrors: &'a [Mirror],
 }
 
-pub(super) struct Server<'a> {
-    pub destination: &'a str,
-    pub facts: &'a Facts,
+/// A server with what was chosen for it.
+struct Machine<'a> {
+    server: &'a Server<'a>,
+    name: String,
+    address: IpNet,
 }
 
-/// The manifest, or why a server cannot be in it.
-pub(super) fn manifest(cluster: &Cluster<'_>) -> Result<String, String> {
+/// The manifest, or why a server cannot be in it. `note` gets what the user should know about one.
+pub(super) fn manifest(
+    cluster: &Cluster<'_>,
+    mut note: impl FnMut(&str, &str),
+) -> Result<String, Box<dyn Error>> {
+    let machines = cluster.machines(&mut note)?;
+    let (serving, workers) = machines.split_at(cluster.control_plane.len());
+    let [pods, services] = cluster.ranges(machines.first().ok_or("give a host")?.address.addr())?;
+    let files = cluster.files(&machines, [pods, services])?;
     let (name, namespace) = (scalar(cluster.name), scalar(cluster.namespace));
-    let first = cluster.control_plane.first().ok_or("give a host")?;
-    let first = first.address(cluster.virtual_ip)?;
-    let [pods, services] = cluster.ranges(first)?;
+    let head = |kind: &str, name: &str| {
+        format!(
+            "apiVersion: seedbed.dev/v1alpha1\nkind: {kind}\nmetadata:\n  name: {name}\n  namespace: {namespace}\n  annotations:\n    \
+             {ANNOTATION_PROTECTED}: \"true\"\nspec:\n"
+        )
+    };
     let mut text = format!(
-        "apiVersion: seedbed.dev/v1alpha1\nkind: ControlPlane\nmetadata:\n  name: {name}\n  namespace: {namespace}\nspec:\n  version: {}\n",
+        "{}  version: {}\n",
+        head("ControlPlane", &name),
         cluster.version
     );
     let shared = cluster.virtual_ip.map(|address| address.to_string());
     if let Some(host) = cluster.endpoint.or(shared.as_deref()) {
-        let _ = writeln!(text, "  endpoint:\n    host: {}", scalar(host));
+        writeln!(text, "  endpoint:\n    host: {}", scalar(host))?;
     }
     match (shared, cluster.endpoint) {
-        (Some(address), Some(_)) => drop(writeln!(
-            text,
-            "    virtualIP:\n      address: {}",
-            scalar(&address)
-        )),
+        (Some(address), Some(_)) => {
+            writeln!(text, "    virtualIP:\n      address: {}", scalar(&address))?
+        }
         (Some(_), None) => text.push_str("    virtualIP: {}\n"),
         (None, _) => {}
     }
-    let count = cluster.control_plane.len().min(7);
-    let _ = writeln!(text, "  replicas: {}", count + count % 2 - 1);
-    cluster.machines(&mut text, "cp", cluster.control_plane, first)?;
-    let _ = writeln!(
+    if cluster.virtual_ip.is_some() {
+        text.push_str("  # The virtual IP notices a restart sooner than a load balancer does.\n  apiServer:\n    extraArgs:\n    - {name: shutdown-delay-duration, value: 5s}\n");
+    }
+    let count = serving.len().min(7);
+    writeln!(text, "  replicas: {}", count + count % 2 - 1)?;
+    cluster.list(&mut text, serving, true);
+    writeln!(
         text,
         "  # These cannot change later. They must not overlap any network that pods have to reach.\n  \
          network:\n    podCIDRs: [{}]\n    serviceCIDRs: [{}]",
         scalar(pods),
         scalar(services)
-    );
-    cluster.settings(
-        &mut text,
-        cluster.control_plane,
-        "    source:\n      url: {}\n",
-    );
+    )?;
+    settings(&mut text, serving, "    source:\n      url: {}\n", &files);
     text.push_str("  # Hourly, encrypted, on these machines. To keep one elsewhere: seedbed backup now --output DIR\n  backup:\n    machines: {}\n    recipients:\n");
     for recipient in cluster.recipients {
-        let _ = writeln!(text, "    - {}", scalar(recipient));
+        writeln!(text, "    - {}", scalar(recipient))?;
     }
-    let _ = writeln!(
-        text,
-        "  addons:\n  - name: network\n    contentFrom:\n      configMapKeyRef: {{name: {}, key: flannel.yaml}}",
-        scalar(&format!("{}-network", cluster.name))
-    );
-    if cluster.workers.is_empty() {
+    let addon = cluster.plugin.addon(
+        &scalar(&format!("{}-network", cluster.name)),
+        &namespace,
+        pods,
+    )?;
+    text += &addon.field;
+    if workers.is_empty() {
         text.push_str(
             "  # There are no workers, so pods may run on these machines.\n  taints: []\n",
         );
     } else {
-        let _ = writeln!(
-            text,
-            "---\napiVersion: seedbed.dev/v1alpha1\nkind: NodePool\nmetadata:\n  name: {}\n  namespace: {namespace}\nspec:\n  \
-             controlPlaneRef:\n    name: {name}",
-            scalar(&format!("{}-workers", cluster.name))
-        );
-        cluster.machines(&mut text, "worker", cluster.workers, first)?;
-        cluster.settings(&mut text, cluster.workers, "");
+        let pool = head("NodePool", &scalar(&format!("{}-workers", cluster.name)));
+        writeln!(text, "---\n{pool}  controlPlaneRef:\n    name: {name}")?;
+        cluster.list(&mut text, workers, false);
+        settings(&mut text, workers, "", &files);
     }
-    Ok(text + &cluster.network(pods, first))
+    if !matches!(cluster.plugin, Plugin::Flannel) {
+        note(
+            cluster.name,
+            &format!("its network plugin has to give pods addresses in {pods}"),
+        );
+    }
+    Ok(text + &addon.document)
 }
 
-impl Cluster<'_> {
-    fn servers(&self) -> impl Iterator<Item = &Server<'_>> {
+impl<'a> Cluster<'a> {
+    fn servers(&self) -> impl Iterator<Item = &'a Server<'a>> + Clone {
         self.control_plane.iter().chain(self.workers)
     }
 
-    fn ranges(&self, first: IpAddr) -> Result<[&'static str; 2], String> {
-        let is_free = |text: &&str| {
-            let Ok(range) = text.parse::<IpNet>() else {
-                return false;
+    /// A machine has its hostname as its name, if that can be one, and no other machine has it.
+    fn machines(&self, note: &mut impl FnMut(&str, &str)) -> Result<Vec<Machine<'a>>, String> {
+        let serving = (1..)
+            .zip(self.control_plane)
+            .map(|(number, server)| (format!("cp-{number}"), server));
+        let workers = (1..)
+            .zip(self.workers)
+            .map(|(number, server)| (format!("worker-{number}"), server));
+        let mut machines = Vec::<Machine<'_>>::new();
+        for (place, server) in serving.chain(workers) {
+            let Server { destination, facts } = server;
+            if facts.is("read-only-usr") && !facts.is("kubelet") {
+                return Err(format!("{destination}: {READ_ONLY_USR}"));
+            }
+            let others: Vec<_> = self
+                .servers()
+                .filter(|other| !std::ptr::eq(*other, server))
+                .collect();
+            let beside = self
+                .virtual_ip
+                .or(machines.first().map(|first| first.address.addr()));
+            let addresses = server.addresses(&others, self.network, beside);
+            let Some((&address, rest)) = addresses.split_first() else {
+                let own: Vec<_> = server
+                    .networks()
+                    .take(8)
+                    .map(|own| own.to_string())
+                    .collect();
+                return Err(format!(
+                    "{destination} has no address that is its own alone, of the others' family and in --network; it has: {}. Give it \
+                     one, and name each server once",
+                    if own.is_empty() {
+                        "none, or lacks the program ip".to_owned()
+                    } else {
+                        own.join(", ")
+                    }
+                ));
             };
-            let mut networks = self.servers().flat_map(|server| server.facts.addresses());
-            range.addr().is_ipv6() == first.is_ipv6()
-                && !networks.any(|(own, _)| own.contains(&range) || range.contains(&own))
+            if let Some(other) = rest.iter().find(|other| {
+                self.virtual_ip.is_none() && other.addr().is_ipv6() == address.addr().is_ipv6()
+            }) {
+                note(
+                    destination,
+                    &format!(
+                        "gets the address {}; for {} instead, add --network {}",
+                        address.addr(),
+                        other.addr(),
+                        other.trunc()
+                    ),
+                );
+            }
+            let own = server.name().filter(|name| {
+                others
+                    .iter()
+                    .all(|other| other.name().as_ref() != Some(name))
+            });
+            let name = own
+                .clone()
+                .unwrap_or_else(|| format!("{}-{place}", self.name));
+            if own.is_none() {
+                let hostname = show(facts.one("hostname").unwrap_or_default());
+                note(
+                    destination,
+                    &format!(
+                        "is going to be renamed {name}, because {hostname} cannot be the name of its Node"
+                    ),
+                );
+            }
+            server.remarks().for_each(|text| note(destination, &text));
+            machines.push(Machine {
+                server,
+                name,
+                address,
+            });
+        }
+        Ok(machines)
+    }
+
+    fn ranges(&self, first: IpAddr) -> Result<[&'static str; 2], String> {
+        let is_free = |text: &&str, with_routes: bool| {
+            let routes = self
+                .servers()
+                .flat_map(|server| server.facts.all("route"))
+                .filter_map(|route| route.parse::<IpNet>().ok());
+            // A VPN's halves of the default route say nothing about what is in use.
+            let routes = routes.filter(|route| with_routes && route.prefix_len() >= 8);
+            let mut taken = self.servers().flat_map(Server::networks).chain(routes);
+            let fits = |range: IpNet| {
+                range.addr().is_ipv6() == first.is_ipv6()
+                    && !taken.any(|own| own.contains(&range) || range.contains(&own))
+            };
+            text.parse().is_ok_and(fits)
         };
-        let free = RANGES.into_iter().find(|pair| pair.iter().all(is_free));
+        let free = |with_routes| {
+            RANGES
+                .into_iter()
+                .find(|pair| pair.iter().all(|range| is_free(range, with_routes)))
+        };
         let tried = RANGES.as_flattened().join(", ");
-        free.ok_or_else(|| {
+        free(true).or_else(|| free(false)).ok_or_else(|| {
             format!("the machines have networks in each of {tried}; write the manifest by hand")
         })
     }
 
-    /// Writes `spec.machines`. A machine has its hostname as its name, if that can be one, and no other machine has it.
-    fn machines(
-        &self,
-        text: &mut String,
-        prefix: &str,
-        servers: &[Server<'_>],
-        first: IpAddr,
-    ) -> Result<(), String> {
+    /// Those of the proxy and the mirrors.
+    fn files(&self, machines: &[Machine<'_>], ranges: [&str; 2]) -> Result<Vec<File>, String> {
+        let mut exempt: Vec<String> = machines
+            .iter()
+            .map(|machine| machine.address.trunc().to_string())
+            .collect();
+        exempt.extend(self.virtual_ip.map(|address| address.to_string()));
+        exempt.extend(self.endpoint.into_iter().chain(ranges).map(str::to_owned));
+        exempt.sort();
+        exempt.dedup();
+        let proxy = self
+            .proxy
+            .map(|url| routes::proxy(url, &exempt))
+            .transpose()?;
+        Ok(proxy
+            .into_iter()
+            .chain(routes::mirrors(self.mirrors))
+            .collect())
+    }
+
+    /// Writes `spec.machines`.
+    fn list(&self, text: &mut String, machines: &[Machine<'_>], serves: bool) {
         text.push_str("  machines:\n");
-        for (number, server) in (1..).zip(servers) {
-            let is_alone = |name: &String| {
-                let mut all = self
-                    .servers()
-                    .filter(|other| other.name().as_ref() == Some(name));
-                all.nth(1).is_none()
-            };
-            let name = server.name().filter(is_alone);
-            let name = name.unwrap_or_else(|| format!("{}-{prefix}-{number}", self.name));
-            let address = server.address(self.virtual_ip.or(Some(first)))?;
+        for Machine {
+            server,
+            name,
+            address,
+        } in machines
+        {
+            let address = scalar(&address.addr().to_string());
             let _ = writeln!(
                 text,
-                "  - name: {}\n    address: {}\n    ssh: {{destination: {}}}",
-                scalar(&name),
-                scalar(&address.to_string()),
+                "  - name: {}\n    address: {address}\n    ssh: {{destination: {}}}",
+                scalar(name),
                 scalar(server.destination)
             );
-            for (field, value) in server.detected(prefix == "cp") {
+            // Workers, and machines with a virtual IP, get it without being told.
+            if serves && self.virtual_ip.is_none() && server.networks().nth(1).is_some() {
+                let _ = writeln!(
+                    text,
+                    "    kubeletExtraArgs: [{{name: node-ip, value: {address}}}]"
+                );
+            }
+            for (field, value) in server.detected(serves) {
                 let _ = writeln!(text, "    {field}: {value}");
             }
         }
-        Ok(())
-    }
-
-    /// Writes what a ControlPlane and a NodePool have alike. `kubelet` has further lines of that field.
-    fn settings(&self, text: &mut String, servers: &[Server<'_>], kubelet: &str) {
-        let any = |fact| servers.iter().any(|server| server.facts.is(fact));
-        let mut config = String::new();
-        config.extend(any("cgroup-v1").then_some("      failCgroupV1: false\n"));
-        config.extend(any("swap").then_some("      failSwapOn: false\n"));
-        let head = if config.is_empty() {
-            ""
-        } else {
-            "    config:\n"
-        };
-        if !(kubelet.is_empty() && config.is_empty()) {
-            let _ = write!(text, "  kubelet:\n{kubelet}{head}{config}");
-        }
-        text.push_str(
-            "  agent:\n    enabled: true\n  rollout:\n    strategy: InPlace\n  machineConfig:\n    format: Script\n    installation: {}\n",
-        );
-    }
-
-    /// The ConfigMap with the network plugin.
-    fn network(&self, pods: &str, first: IpAddr) -> String {
-        let (ranges, subnet, everywhere) = match first {
-            IpAddr::V4(_) => (json!({"Network": pods}), "FLANNEL_SUBNET", "0.0.0.0/0"),
-            IpAddr::V6(_) => (
-                json!({"EnableIPv4": false, "EnableIPv6": true, "IPv6Network": pods}),
-                "FLANNEL_IPV6_SUBNET",
-                "::/0",
-            ),
-        };
-        let ranges = ranges.to_string();
-        let objects = include_str!("flannel.yaml")
-            .replace("RANGES", &ranges[1..ranges.len() - 1])
-            .replace("FLANNEL_SUBNET", subnet)
-            .replace("EVERYWHERE", everywhere);
-        let head = format!(
-            "---\n# The network plugin. For another one, put its manifest here before the cluster exists.\n\
-             apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: {}\n  namespace: {}\ndata:\n  flannel.yaml: |\n",
-            scalar(&format!("{}-network", self.name)),
-            scalar(self.namespace)
-        );
-        objects
-            .lines()
-            .fold(head, |text, line| text + "    " + line + "\n")
     }
 }
 
-impl Server<'_> {
-    fn name(&self) -> Option<String> {
-        let name = self.facts.one("hostname")?.to_ascii_lowercase();
-        let is_taken = name.starts_with("localhost")
-            || RESERVED_MACHINE_NAMES.contains(&&*name)
-            || RESERVED_MACHINE_ENDS.iter().any(|end| name.ends_with(end));
-        (!is_taken && name.len() <= 63 && name.parse::<NodeName>().is_ok()).then_some(name)
+/// Writes what a ControlPlane and a NodePool have alike. `kubelet` has further lines of that field.
+fn settings(text: &mut String, machines: &[Machine<'_>], kubelet: &str, files: &[File]) {
+    let any = |fact| machines.iter().any(|machine| machine.server.facts.is(fact));
+    let mut config = String::new();
+    config.extend(any("cgroup-v1").then_some("      failCgroupV1: false\n"));
+    config.extend(any("swap").then_some("      failSwapOn: false\n"));
+    let head = if config.is_empty() {
+        ""
+    } else {
+        "    config:\n"
+    };
+    if !(kubelet.is_empty() && config.is_empty()) {
+        let _ = write!(text, "  kubelet:\n{kubelet}{head}{config}");
     }
-
-    /// Its address in the network of `beside`; or else the one that SSH has reached; or else that of its default route.
-    fn address(&self, beside: Option<IpAddr>) -> Result<IpAddr, String> {
-        let reached = self
-            .destination
-            .rsplit('@')
-            .next()
-            .and_then(|host| host.parse().ok());
-        let source: Option<IpAddr> = self.facts.number("source");
-        let own = self.facts.addresses().map(|(own, _)| own);
-        let own = own.filter(|own| beside.is_none_or(|it| it.is_ipv6() == own.addr().is_ipv6()));
-        let best = own.min_by_key(|own| {
-            let is_near = beside.is_some_and(|other| own.contains(&other));
-            (
-                !is_near,
-                Some(own.addr()) != reached,
-                Some(own.addr()) != source,
-            )
-        });
-        best.map(|own| own.addr()).ok_or_else(|| {
-            let destination = self.destination;
-            format!("{destination} has no address of the others' family, or lacks the program ip; give it one, or install iproute2")
-        })
-    }
-
-    /// The fields that kubeadm would find out on the machine.
-    fn detected(&self, serves: bool) -> Vec<(&'static str, Value)> {
-        let socket = self
-            .facts
-            .one("socket")
-            .map(|path| format!("unix://{path}"));
-        let socket = socket.filter(|socket| socket != CRI_SOCKET);
-        let resolv_conf = self
-            .facts
-            .is("resolved")
-            .then_some("/run/systemd/resolve/resolv.conf");
-        let folders: Vec<&str> = self.facts.all("ca-directory").take(16).collect();
-        let fields = [
-            ("criSocket", json!(socket)),
-            ("resolvConf", json!(resolv_conf)),
-            (
-                "caDirectories",
-                json!((serves && !folders.is_empty()).then_some(folders)),
-            ),
-        ];
-        fields
-            .into_iter()
-            .filter(|(_, value)| !value.is_null())
-            .collect()
+    text.push_str("  agent:\n    enabled: true\n  rollout:\n    strategy: InPlace\n    onDrainTimeout: Wait\n");
+    text.push_str("  machineConfig:\n    format: Script\n    installation: {}\n");
+    text.extend((!files.is_empty()).then_some("    files:\n"));
+    for (path, content) in files {
+        let _ = writeln!(
+            text,
+            "    - path: {}\n      permissions: \"0600\"\n      content: |",
+            json!(path)
+        );
+        text.extend(content.lines().flat_map(|line| ["        ", line, "\n"]));
     }
 }
 

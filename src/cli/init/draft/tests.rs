@@ -5,35 +5,195 @@ use seedbed_core::workload::addon;
 use super::*;
 use crate::cli::{manifest, objects};
 use crate::crd::ControlPlaneSpec;
+use crate::deliver::facts::Facts;
+use crate::machine::proxy;
+use crate::ops::manifest::Manifest;
 
-/// The spec for servers with these facts, all reached as `ubuntu@host`. The last one is a worker.
-fn spec(virtual_ip: &str, facts: &[String]) -> ControlPlaneSpec {
+/// The manifest and the notes for servers with these facts, all reached as `ubuntu@host`. The last one is a worker.
+fn drafted(
+    facts: &[String],
+    change: impl FnOnce(Cluster<'_>, &mut dyn FnMut(Cluster<'_>)),
+) -> Result<(Manifest, String), String> {
     let facts: Vec<Facts> = facts
         .iter()
         .map(|text| Facts::parse(text.lines()))
         .collect();
-    let destination = "ubuntu@host";
     let servers: Vec<_> = facts
         .iter()
-        .map(|facts| Server { destination, facts })
+        .map(|facts| Server {
+            destination: "ubuntu@host",
+            facts,
+        })
         .collect();
     let (control_plane, workers) = servers.split_at(servers.len() - 1);
-    let text = manifest(&Cluster {
+    let usual = Cluster {
         name: "123",
         namespace: "no",
         version: "v1.37.1".parse().unwrap(),
-        virtual_ip: virtual_ip.parse().ok(),
-        endpoint: None,
+        virtual_ip: None,
+        endpoint: Some("api.example.net"),
         recipients: &[format!("age1{}", "q".repeat(58))],
         control_plane,
         workers,
+        network: None,
+        plugin: &Plugin::Flannel,
+        proxy: None,
+        mirrors: &[],
+    };
+    let (mut notes, mut text) = (String::new(), Err(String::new()));
+    change(usual, &mut |cluster| {
+        text = manifest(&cluster, |_, text| notes += text).map_err(|error| error.to_string())
     });
-    let mut written = manifest::parse([Ok((String::new(), text.unwrap().into()))]).unwrap();
-    let network = &written.config_maps["123-network"].data.as_ref().unwrap()["flannel.yaml"];
-    assert_eq!(addon::objects(network.as_bytes()).unwrap().len(), 4);
+    let mut written = manifest::parse([Ok((String::new(), text?.into()))]).unwrap();
     written.default_agent_images();
     assert_eq!(objects::resolve(&written).unwrap().node_pools.len(), 1);
+    Ok((written, notes))
+}
+
+fn spec(virtual_ip: &str, facts: &[String]) -> ControlPlaneSpec {
+    let (mut written, _) = drafted(facts, |usual, draft| {
+        draft(Cluster {
+            virtual_ip: virtual_ip.parse().ok(),
+            endpoint: None,
+            ..usual
+        })
+    })
+    .unwrap();
+    let (_, network) = written.addons().next().unwrap();
+    assert_eq!(addon::objects(&network).unwrap().len(), 4);
     written.control_planes.remove(0).spec
+}
+
+/// As Vagrant makes them: behind a NAT, with Docker, and with two further networks.
+fn behind_nat() -> [String; 4] {
+    [1, 2, 3, 4].map(|number| {
+        format!(
+            "@hostname node-{number}\n@address 10.0.2.15/24 dynamic\n@source 10.0.2.15\n@address 172.17.0.1/16 static\n\
+             @address 198.51.{number}.7/24 static\n@address 192.168.56.{number}/24 static\n@route 10.0.0.0/8\n@route 0.0.0.0/1"
+        )
+    })
+}
+
+#[test]
+fn every_node_gets_an_address_that_the_others_can_reach() {
+    let second = |network: &str| {
+        let (written, notes) = drafted(&behind_nat(), |usual, draft| {
+            draft(Cluster {
+                network: network.parse().ok(),
+                ..usual
+            })
+        })?;
+        let spec = json!(written.control_planes[0].spec);
+        assert_eq!(
+            spec["machines"][1]["address"],
+            spec["machines"][1]["kubeletExtraArgs"][0]["value"]
+        );
+        assert_eq!(
+            spec["network"]["podCIDRs"][0], "172.28.0.0/16",
+            "there is a route to 10.0.0.0/8"
+        );
+        Ok::<_, String>((spec["machines"][1]["address"].clone(), notes))
+    };
+    let (address, notes) = second("").unwrap();
+    assert!(
+        address == "192.168.56.2"
+            && notes.contains("for 198.51.2.7 instead, add --network 198.51.2.0/24"),
+        "{address} {notes}"
+    );
+    assert_eq!(
+        second("198.51.0.0/16"),
+        Ok((json!("198.51.2.7"), String::new()))
+    );
+    assert!(
+        second("10.0.2.0/24")
+            .unwrap_err()
+            .contains("it has: 10.0.2.15/24, ")
+    );
+}
+
+#[test]
+fn a_proxy_and_mirrors_reach_servers_and_workers() {
+    let mirrors = ["docker.io=https://harbor.example.net/v2/hub/"
+        .parse()
+        .unwrap()];
+    let proxy = Some("me:a%40b@proxy:3128");
+    let (written, _) = drafted(&behind_nat(), |usual, draft| {
+        draft(Cluster {
+            proxy,
+            mirrors: &mirrors,
+            ..usual
+        })
+    })
+    .unwrap();
+    let files = json!(written.control_planes[0].spec)["machineConfig"]["files"].take();
+    assert_eq!(
+        files,
+        json!(written.node_pools[0].spec)["machineConfig"]["files"]
+    );
+    let variables = proxy::variables(files[0]["content"].as_str().unwrap());
+    assert_eq!(variables[1], "HTTPS_PROXY=http://me:a%40b@proxy:3128");
+    assert!(
+        variables[2].ends_with(",172.28.0.0/16,172.29.0.0/16,192.168.56.0/24,api.example.net"),
+        "{variables:?}"
+    );
+    assert!(
+        files[1]["content"]
+            .as_str()
+            .unwrap()
+            .ends_with("override_path = true\n")
+    );
+    for wrong in [
+        "https://mirror",
+        "../x=https://mirror",
+        "docker.io=https://a\"b",
+        "docker.io=https://me:pw@mirror",
+    ] {
+        assert!(wrong.parse::<Mirror>().is_err(), "{wrong}");
+    }
+    let error = drafted(&behind_nat(), |usual, draft| {
+        draft(Cluster {
+            proxy: Some("http://me:s3 cret@proxy"),
+            ..usual
+        })
+    })
+    .err();
+    assert!(!error.unwrap().contains("cret"));
+}
+
+#[test]
+fn another_plugin_arrives_whole_whatever_its_size() {
+    for (lines, has_secrets) in [(1, false), (1, true), (30_000, false), (30_000, true)] {
+        let text = format!(
+            "  # Indented.\r\napiVersion: v1\nkind: Namespace\nmetadata: {{name: net}}\n{}\n",
+            "#\ta long comment, as in CRDs \n".repeat(lines * 4)
+        );
+        let plugin = Plugin::File {
+            text: text.clone(),
+            has_secrets,
+        };
+        let (written, _) = drafted(&behind_nat(), |usual, draft| {
+            draft(Cluster {
+                plugin: &plugin,
+                ..usual
+            })
+        })
+        .unwrap();
+        crate::ops::apply::check(&written).unwrap();
+        let (_, content) = written.addons().next().unwrap();
+        assert_eq!(addon::objects(&content).unwrap().len(), 1);
+        assert_eq!(
+            (content == text.as_bytes(), written.secrets.len()),
+            (lines == 1, usize::from(has_secrets))
+        );
+    }
+    let (written, _) = drafted(&behind_nat(), |usual, draft| {
+        draft(Cluster {
+            plugin: &Plugin::None,
+            ..usual
+        })
+    })
+    .unwrap();
+    assert!(written.control_planes[0].spec.addons.is_none() && written.config_maps.is_empty());
 }
 
 #[test]

@@ -1,0 +1,110 @@
+//! The network plugin of a new cluster, as an addon and the object with its content.
+
+use std::error::Error;
+use std::io::Write;
+use std::path::Path;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use seedbed_core::workload::addon;
+use serde_json::json;
+
+use crate::bounds::Bound;
+use crate::ops::apply::NOTED_BYTES;
+use crate::ops::input;
+use crate::yaml::to_block_yaml;
+
+pub(super) enum Plugin {
+    Flannel,
+    None,
+    /// The user's manifest.
+    File {
+        text: String,
+        has_secrets: bool,
+    },
+}
+
+/// What a manifest has of a plugin.
+#[derive(Default)]
+pub(super) struct Addon {
+    /// Lines of the ControlPlane's spec.
+    pub field: String,
+    pub document: String,
+}
+
+impl Plugin {
+    /// Reads the value of `--cni`.
+    pub(super) fn read(given: &Path) -> Result<Self, String> {
+        match given.to_str() {
+            Some("flannel") => return Ok(Self::Flannel),
+            Some("none") => return Ok(Self::None),
+            _ => {}
+        }
+        let name = input::name(given);
+        let bytes = input::read(given, Bound::ManifestBytes);
+        let bytes = bytes.map_err(|error| format!("--cni {name} cannot be read: {error}; give flannel, none, or a file with the plugin's manifest"))?;
+        let text = input::text(bytes)
+            .ok_or_else(|| format!("--cni {name} is not text; give what kubectl apply takes"))?;
+        let objects =
+            addon::objects(text.as_bytes()).map_err(|error| format!("--cni {name} {error}"))?;
+        Ok(Self::File {
+            has_secrets: objects.iter().any(|object| object.kind == "Secret"),
+            text,
+        })
+    }
+
+    /// The content goes into an object with this `name`. `pods` is their range.
+    pub(super) fn addon(
+        &self,
+        name: &str,
+        namespace: &str,
+        pods: &str,
+    ) -> Result<Addon, Box<dyn Error>> {
+        let (text, mut key, is_secret) = match self {
+            Self::None => return Ok(Addon::default()),
+            Self::Flannel => (flannel(pods), "flannel.yaml", false),
+            Self::File { text, has_secrets } => (text.clone(), "network.yaml", *has_secrets),
+        };
+        let (kind, reference, plain, binary) = match is_secret {
+            true => ("Secret", "secretKeyRef", "stringData", "data"),
+            false => ("ConfigMap", "configMapKeyRef", "data", "binaryData"),
+        };
+        // So that kubectl can apply it. Its annotation has the text with escapes.
+        let content = if text.len() > NOTED_BYTES * 2 / 3 {
+            let mut compressed = GzEncoder::new(Vec::new(), Compression::best());
+            compressed.write_all(text.as_bytes())?;
+            key = "network.yaml.gz";
+            format!(
+                "{binary}:\n  {key}: {}\n",
+                STANDARD.encode(compressed.finish()?)
+            )
+        } else {
+            to_block_yaml(&json!({plain: {key: text}}))?
+        };
+        Ok(Addon {
+            field: format!(
+                "  addons:\n  - name: network\n    contentFrom:\n      {reference}: {{name: {name}, key: {key}}}\n"
+            ),
+            document: format!(
+                "---\n# The network plugin.\napiVersion: v1\nkind: {kind}\nmetadata:\n  name: {name}\n  namespace: {namespace}\n{content}"
+            ),
+        })
+    }
+}
+
+fn flannel(pods: &str) -> String {
+    let (ranges, subnet, everywhere) = match pods.contains(':') {
+        false => (json!({"Network": pods}), "FLANNEL_SUBNET", "0.0.0.0/0"),
+        true => (
+            json!({"EnableIPv4": false, "EnableIPv6": true, "IPv6Network": pods}),
+            "FLANNEL_IPV6_SUBNET",
+            "::/0",
+        ),
+    };
+    let ranges = ranges.to_string();
+    let text = include_str!("flannel.yaml").replace("RANGES", &ranges[1..ranges.len() - 1]);
+    text.replace("FLANNEL_SUBNET", subnet)
+        .replace("EVERYWHERE", everywhere)
+}

@@ -1,0 +1,92 @@
+//! The values of `--proxy` and `--registry-mirror`, as files of machines. Pure.
+
+use std::str::FromStr;
+
+use http::Uri;
+
+use crate::domain::show;
+use crate::machine::proxy;
+
+/// Path and content.
+pub(super) type File = (String, String);
+
+/// A URL that can stand in a unit of systemd and in TOML as it is.
+fn is_url(text: &str) -> bool {
+    let is_plain = text
+        .bytes()
+        .all(|byte| byte.is_ascii_graphic() && !b"\"'\\`$*?".contains(&byte));
+    is_plain
+        && text
+            .parse::<Uri>()
+            .is_ok_and(|url| matches!(url.scheme_str(), Some("http" | "https")))
+}
+
+/// The file for a proxy at `url`, which may have a password, so no error shows it. Machines reach all that is `exempt` directly.
+pub(super) fn proxy(url: &str, exempt: &[String]) -> Result<File, String> {
+    // curl and Go take one without a scheme.
+    let url = if url.contains("://") {
+        url.to_owned()
+    } else {
+        format!("http://{url}")
+    };
+    if !is_url(&url) {
+        return Err("the proxy is no URL such as http://proxy.example.net:3128; correct --proxy, and write special characters of a password as %40".to_owned());
+    }
+    Ok((
+        proxy::PATH.to_owned(),
+        proxy::drop_in(
+            &url,
+            &format!(
+                "localhost,127.0.0.1,::1,.svc,.cluster.local,{}",
+                exempt.join(",")
+            ),
+        ),
+    ))
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Mirror {
+    registry: String,
+    url: String,
+}
+
+impl FromStr for Mirror {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (registry, url) = text.split_once('=').unwrap_or_default();
+        let is_host = |byte: u8| byte.is_ascii_alphanumeric() || b".-:_".contains(&byte);
+        if !(registry.starts_with(|it: char| it != '.')
+            && registry.bytes().all(is_host)
+            && is_url(url)
+            && !url.contains('@'))
+        {
+            return Err(format!(
+                "write it as {}, without a password",
+                show("registry.k8s.io=https://mirror.example.net")
+            ));
+        }
+        Ok(Self {
+            registry: registry.to_owned(),
+            url: url.trim_end_matches('/').to_owned(),
+        })
+    }
+}
+
+/// One file for each registry. containerd tries its mirrors in this order.
+pub(super) fn mirrors(all: &[Mirror]) -> Vec<File> {
+    let mut files = std::collections::BTreeMap::<_, String>::new();
+    for Mirror { registry, url } in all {
+        // Harbor's projects come after the /v2 that containerd would append.
+        let whole = if url.contains("/v2/") {
+            "override_path = true\n"
+        } else {
+            ""
+        };
+        let content = files
+            .entry(format!("/etc/containerd/certs.d/{registry}/hosts.toml"))
+            .or_default();
+        *content += &format!("[host.\"{url}\"]\ncapabilities = [\"pull\", \"resolve\"]\n{whole}");
+    }
+    files.into_iter().collect()
+}

@@ -1,0 +1,114 @@
+//! What a server has said about itself, as fields of a machine. Pure.
+
+use std::cmp::Reverse;
+use std::net::IpAddr;
+
+use ipnet::IpNet;
+use serde_json::{Value, json};
+
+use crate::crd::rules::{RESERVED_MACHINE_ENDS, RESERVED_MACHINE_NAMES};
+use crate::deliver::facts::Facts;
+use crate::domain::{NodeName, show};
+use crate::resolve::fields::CRI_SOCKET;
+
+pub(super) struct Server<'a> {
+    pub destination: &'a str,
+    pub facts: &'a Facts,
+}
+
+impl Server<'_> {
+    /// Its hostname, if that can be the name of a machine.
+    pub(super) fn name(&self) -> Option<String> {
+        let name = self.facts.one("hostname")?.to_ascii_lowercase();
+        let is_taken = name.starts_with("localhost")
+            || RESERVED_MACHINE_NAMES.contains(&&*name)
+            || RESERVED_MACHINE_ENDS.iter().any(|end| name.ends_with(end));
+        (!is_taken && name.len() <= 63 && name.parse::<NodeName>().is_ok()).then_some(name)
+    }
+
+    pub(super) fn networks(&self) -> impl Iterator<Item = IpNet> {
+        self.facts.addresses().map(|(own, _)| own)
+    }
+
+    /// The addresses that may be its own, best first: in the network of `beside`, in that of most `others`, the one that SSH has
+    /// reached, that of its default route. One that another server has too is behind a NAT, or of a bridge for containers.
+    pub(super) fn addresses(
+        &self,
+        others: &[&Server<'_>],
+        network: Option<IpNet>,
+        beside: Option<IpAddr>,
+    ) -> Vec<IpNet> {
+        let host = self.destination.rsplit('@').next().unwrap_or_default();
+        let reached = host
+            .parse()
+            .or_else(|_| host.parse().map(|at: std::net::SocketAddr| at.ip()))
+            .ok();
+        let source: Option<IpAddr> = self.facts.number("source");
+        let theirs = || {
+            others
+                .iter()
+                .flat_map(|other| other.networks())
+                .map(|theirs| theirs.addr())
+        };
+        let fits = |own: &IpNet| {
+            network.is_none_or(|network| network.contains(&own.addr()))
+                && beside.is_none_or(|other| other.is_ipv6() == own.addr().is_ipv6())
+                && theirs().all(|address| address != own.addr())
+        };
+        let mut own: Vec<IpNet> = self.networks().filter(fits).collect();
+        own.sort_by_key(|own| {
+            let is_near = beside.is_some_and(|other| own.contains(&other));
+            // Nearly every machine shares an IPv6 prefix with its neighbours, and most people mean IPv4.
+            let shared = theirs()
+                .filter(|address| address.is_ipv4() && own.contains(address))
+                .count();
+            (
+                !is_near,
+                Reverse(shared),
+                Some(own.addr()) != reached,
+                Some(own.addr()) != source,
+            )
+        });
+        own
+    }
+
+    /// What the user may not expect of it.
+    pub(super) fn remarks(&self) -> impl Iterator<Item = String> {
+        let mut sockets = self.facts.all("socket").map(show);
+        let runtimes = sockets.next().zip(sockets.next());
+        let runtimes = runtimes.map(|(first, second)| {
+            format!("has two container runtimes, and gets {first}; for {second}, set criSocket")
+        });
+        runtimes.into_iter().chain(
+            self.facts
+                .is("kubernetes")
+                .then(|| "warning: it is in a cluster already".to_owned()),
+        )
+    }
+
+    /// The fields that kubeadm would find out on the machine.
+    pub(super) fn detected(&self, serves: bool) -> Vec<(&'static str, Value)> {
+        let socket = self
+            .facts
+            .one("socket")
+            .map(|path| format!("unix://{path}"));
+        let socket = socket.filter(|socket| socket != CRI_SOCKET);
+        let resolv_conf = self
+            .facts
+            .is("resolved")
+            .then_some("/run/systemd/resolve/resolv.conf");
+        let folders: Vec<&str> = self.facts.all("ca-directory").take(16).collect();
+        let fields = [
+            ("criSocket", json!(socket)),
+            ("resolvConf", json!(resolv_conf)),
+            (
+                "caDirectories",
+                json!((serves && !folders.is_empty()).then_some(folders)),
+            ),
+        ];
+        fields
+            .into_iter()
+            .filter(|(_, value)| !value.is_null())
+            .collect()
+    }
+}
