@@ -4,6 +4,7 @@
 //! write the output (`output`, `files`) and describe what has changed since the last run (`change`).
 
 mod change;
+mod downloads;
 mod ignored;
 mod output;
 
@@ -15,7 +16,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use super::machines::{self, Holder, RenderError, Rendered};
+use super::machines::{self, Holder, PLACEHOLDER, RenderError, Rendered};
 use super::manifest::{self, Manifest, title};
 use super::objects::{self, Objects};
 use crate::domain::{ControlPlane, Workers};
@@ -64,23 +65,34 @@ pub(super) struct Render {
     manifests: super::args::Files,
 
     /// Output directory: new, empty, or written by render for the same objects.
-    #[arg(short, long, value_name = "OUTPUT")]
-    output: PathBuf,
+    #[arg(
+        short,
+        long,
+        value_name = "OUTPUT",
+        required_unless_present = "downloads"
+    )]
+    output: Option<PathBuf>,
+
+    /// Write nothing, and list every image, URL and checksum that a mirror needs.
+    #[arg(long, conflicts_with_all = ["output", "pki"])]
+    downloads: bool,
 
     /// Directory of certificates and keys. Default: OUTPUT/pki.
     #[arg(long, value_name = "PKI")]
     pki: Option<PathBuf>,
 }
 
-/// Stands for a bootstrap token, which only a cluster can accept. It has a token's format.
-const PLACEHOLDER: &str = "render.placeholdertoken";
-
 /// Renders the objects, and prints what was written.
 pub(super) fn render(args: &Render, out: &mut impl Write) -> Result<(), Box<dyn Error>> {
     let manifest = manifest::read(&args.manifests.files)?;
     let objects = objects::resolve(&manifest)?;
-    let output = Output::open(&args.output, names(&objects))?;
-    let pki_path = args.pki.clone().unwrap_or_else(|| args.output.join(PKI));
+    let Some(path) = &args.output else {
+        return Ok(
+            out.write_all(super::printable(&downloads::list(&manifest, objects)?).as_bytes())?
+        );
+    };
+    let output = Output::open(path, names(&objects))?;
+    let pki_path = args.pki.clone().unwrap_or_else(|| path.join(PKI));
     let (pki, now) = (PkiFolder::open(&pki_path)?, Clock::system().now());
     let token: Token = PLACEHOLDER.parse()?;
     let of_cas = RefCell::new(BTreeSet::new());
