@@ -1,4 +1,4 @@
-# A production control plane: three machines in three racks, a spare, and a load balancer in front of them.
+# A production control plane: three machines in three racks, a spare, a load balancer in front of them, and workers.
 # Replace endpoint, machines and agent.image.
 apiVersion: seedbed.dev/v1alpha1
 kind: ControlPlane
@@ -42,6 +42,7 @@ spec:
     image: registry.example.net/seedbed:0.1.0    # the operator's
   rollout:
     strategy: InPlace
+    onDrainTimeout: Wait    # a PodDisruptionBudget is final
   kubelet:
     source: {url: {}}    # kubelets of new releases come from dl.k8s.io
     config:
@@ -61,4 +62,24 @@ spec:
         - name: kube-apiserver
           resources:
             requests: {cpu: "1", memory: 2Gi}
+---
+apiVersion: seedbed.dev/v1alpha1
+kind: NodePool
+metadata:
+  name: production-workers
+  namespace: clusters
+  annotations:
+    # Deleting a pool drains and removes all of its workers.
+    seedbed.dev/protected: "true"
+spec:
+  controlPlaneRef: {name: production}
+  machines:
+  - {name: w-1.production.example.net, address: 10.20.0.21, failureDomain: rack-a}
+  - {name: w-2.production.example.net, address: 10.20.0.22, failureDomain: rack-b}
+  agent:
+    enabled: true
+    image: registry.example.net/seedbed:0.1.0
+  rollout:
+    strategy: InPlace
+    onDrainTimeout: Wait
 # kubectl -n clusters wait --for=condition=Ready controlplanes.seedbed.dev/production --timeout=15m

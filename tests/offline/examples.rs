@@ -70,7 +70,7 @@ fn every_example_resolves() {
             found += 1;
         }
         assert_eq!(
-            found + pools(&name, &documents),
+            found.max(pools(&name, &documents)),
             1,
             "{name} has one ControlPlane, or pools of one"
         );
@@ -114,10 +114,14 @@ fn etcd_clusters(name: &str, found: &[Value]) {
     assert_eq!(clusters.is_empty(), !referred, "{name}");
 }
 
-/// Checks the NodePools of a file, all for the control plane of `ha.yaml`. Returns 1 if there are any.
+/// Checks the NodePools of a file, all for its own control plane or else that of `ha.yaml`. Returns 1 if there are any.
 fn pools(name: &str, found: &[Value]) -> usize {
+    let own = found
+        .iter()
+        .find(|document| document["kind"] == "ControlPlane")
+        .cloned();
     let control_plane: ControlPlane =
-        serde_json::from_value(documents("ha.yaml")[0].clone()).unwrap();
+        serde_json::from_value(own.unwrap_or_else(|| documents("ha.yaml").remove(0))).unwrap();
     let mut pools = 0;
     for document in found
         .iter()

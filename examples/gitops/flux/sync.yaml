@@ -32,6 +32,7 @@ spec:
   prune: true
   wait: true
   timeout: 30m
+  retryInterval: 30s
   dependsOn: [{name: seedbed}]
 ---
 apiVersion: kustomize.toolkit.fluxcd.io/v1
@@ -46,4 +47,5 @@ spec:
   prune: true
   wait: true
   timeout: 30m
+  retryInterval: 30s
   dependsOn: [{name: seedbed}]
