@@ -29,7 +29,8 @@ keep() {
 join_again() {
     before=$(cat /etc/kubernetes/bootstrap-kubelet.conf 2>/dev/null) || true
     bootstrap_file
-    [ "$before" != "$(cat /etc/kubernetes/bootstrap-kubelet.conf)" ] || [ -e /var/lib/kubelet/pki/kubelet-client-current.pem ] || return 0
+    [ "$before" != "$(cat /etc/kubernetes/bootstrap-kubelet.conf)" ] || [ -e /var/lib/kubelet/pki/kubelet-client-current.pem ] ||
+        ! systemctl is-active -q kubelet || return 0
     echo "seedbed: joining again"
     systemctl restart kubelet
 }
