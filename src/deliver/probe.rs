@@ -80,6 +80,28 @@ fn registry(image: &str) -> &str {
         .unwrap_or("docker.io")
 }
 
+/// The first URL of this kind that a machine does not reach, and why.
+fn unreached_urls(facts: &Facts, kind: &str) -> Option<String> {
+    let failures: BTreeMap<_, _> = facts
+        .all(kind)
+        .filter_map(|line| line.split_once(' '))
+        .collect();
+    let (url, why) = failures.first_key_value()?;
+    // Without curl's timing, machines with the same fault share a line.
+    let timing = why.split_once(" after ").zip(why.split_once(" ms"));
+    let why = timing.map_or((*why).to_owned(), |(start, end)| [start.0, end.1].concat());
+    let more = if failures.len() > 1 {
+        format!(" and {} more", failures.len() - 1)
+    } else {
+        String::new()
+    };
+    Some(format!(
+        "cannot reach {}{more}: {}",
+        untrusted(url, 300),
+        untrusted(&why, 200)
+    ))
+}
+
 impl Probe<'_> {
     fn is_server(&self, host: &Host) -> bool {
         self.network.servers.contains(host)
@@ -288,30 +310,8 @@ impl Probe<'_> {
                     "give seedbed init a --proxy or a --registry-mirror",
                 ),
             ] {
-                let failures: BTreeMap<_, _> = facts
-                    .all(kind)
-                    .filter_map(|line| line.split_once(' '))
-                    .collect();
-                if let Some((url, why)) = failures.first_key_value() {
-                    // Without curl's timing, machines with the same fault share a line.
-                    let why = why
-                        .split_once(" after ")
-                        .zip(why.split_once(" ms"))
-                        .map_or((*why).to_owned(), |(start, end)| [start.0, end.1].concat());
-                    let more = if failures.len() > 1 {
-                        format!(" and {} more", failures.len() - 1)
-                    } else {
-                        String::new()
-                    };
-                    note(
-                        check,
-                        may_change,
-                        format!(
-                            "cannot reach {}{more}: {}; {fix}",
-                            untrusted(url, 300),
-                            untrusted(&why, 200)
-                        ),
-                    );
+                if let Some(what) = unreached_urls(facts, kind) {
+                    note(check, may_change, format!("{what}; {fix}"));
                 }
             }
         }

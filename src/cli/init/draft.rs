@@ -152,20 +152,7 @@ impl<'a> Cluster<'a> {
                 .or(machines.first().map(|first| first.address.addr()));
             let addresses = server.addresses(&others, self.network, beside);
             let Some((&address, rest)) = addresses.split_first() else {
-                let own: Vec<_> = server
-                    .networks()
-                    .take(8)
-                    .map(|own| own.to_string())
-                    .collect();
-                return Err(format!(
-                    "{destination} has no address that is its own alone, of the others' family and in --network; it has: {}. Give it \
-                     one, and name each server once",
-                    if own.is_empty() {
-                        "none, or lacks the program ip".to_owned()
-                    } else {
-                        own.join(", ")
-                    }
-                ));
+                return Err(server.lacks_address());
             };
             if let Some(other) = rest.iter().find(|other| {
                 self.virtual_ip.is_none() && other.addr().is_ipv6() == address.addr().is_ipv6()

@@ -72,6 +72,20 @@ impl Server<'_> {
         own
     }
 
+    pub(super) fn lacks_address(&self) -> String {
+        let own: Vec<_> = self.networks().take(8).map(|own| own.to_string()).collect();
+        let own = if own.is_empty() {
+            "none, or lacks the program ip".to_owned()
+        } else {
+            own.join(", ")
+        };
+        format!(
+            "{} has no address that is its own alone, of the others' family and in --network; it has: {own}. Give it one, and name \
+             each server once",
+            self.destination
+        )
+    }
+
     /// What the user may not expect of it.
     pub(super) fn remarks(&self) -> impl Iterator<Item = String> {
         let mut sockets = self.facts.all("socket").map(show);
