@@ -72,7 +72,8 @@ fn a_cluster_of_kubeadm_is_adopted_and_given_back_without_a_restart() {
         ensure!(!taints.contains(by_kubeadm::TAINT), "{taints}");
         let adopted = Snapshot::of(site)?;
         before.is_part_of(&adopted)?;
-        site.run(ADOPT)?;
+        let said = site.run(&format!("{ADOPT} && kubectl apply -f cluster.yaml"))?;
+        ensure!(!said.contains("Warning"), "{said}");
         ensure!(
             Snapshot::of(site)? == adopted,
             "a second run has changed something"

@@ -11,11 +11,11 @@ use seedbed::pki::issue::extend;
 use seedbed::pki::{KeyPair, certificates_in_der, is_issued_by};
 use testbed::checkout;
 use testbed::machine::Machine;
-use testbed::rootfs::Software;
 use testbed::wait::block_until;
 
 use crate::servers::{Site, commands_of_the_readme, on_servers};
 use crate::stage::{MACHINES_LIMIT, tell};
+use crate::workloads::{application_works, found};
 
 const BACKUPS: &str = "/var/lib/seedbed/agent/backups";
 
@@ -90,7 +90,6 @@ fn one_command_repairs_a_lost_quorum() {
             "etcd was founded more than once"
         );
         site.run("kubectl get configmap acknowledged")?;
-        application_runs(site)?;
         [first, second].into_iter().try_for_each(Machine::boot)?;
         is_whole(site, &status)
     });
@@ -283,37 +282,7 @@ fn commands_of_the_manual() -> Result<[String; 2]> {
         .context("not two commands")
 }
 
-/// The README's cluster with a worker, and a StatefulSet that may run on all four machines.
-fn found(site: &Site) -> Result<()> {
-    let [init, up] = commands_of_the_readme()?;
-    let init = init.replace(" >", " --worker ubuntu@10.0.0.14 >");
-    site.run(&format!("{init} && fit-to-testbed cluster.yaml && {up}"))?;
-    let (labels, image) = (
-        serde_json::json!({"app": "app"}),
-        Software::built()?.tags.pause_reference(),
-    );
-    let application = serde_json::json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "app"}, "spec": {
-        "replicas": 4, "podManagementPolicy": "Parallel", "selector": {"matchLabels": labels},
-        "template": {"metadata": {"labels": labels}, "spec": {
-            "containers": [{"name": "app", "image": image}],
-            "tolerations": [{"key": "node-role.kubernetes.io/control-plane", "operator": "Exists"}],
-        }},
-    }});
-    site.run(&format!("kubectl apply -f - <<<'{application}'"))?;
-    application_runs(site)
-}
-
-/// All of its pods are ready, on machines that are on.
-fn application_runs(site: &Site) -> Result<()> {
-    block_until("the application", MACHINES_LIMIT, || {
-        let pods = site.run("kubectl get pods -l app=app -o jsonpath={.items[*].status.podIP}")?;
-        ensure!(pods.split(' ').count() == 4, "{pods}");
-        let ping = format!("for pod in {pods}; do ping -c 1 -w 2 $pod || exit; done");
-        site.servers.servers[3].shell_output(&ping).map(drop)
-    })
-}
-
-fn is_whole(site: &Site, status: &str) -> Result<()> {
+pub fn is_whole(site: &Site, status: &str) -> Result<()> {
     let up_to_date = r#"{.status.conditions[?(@.type=="UpToDate")].status}"#;
     site.awaits(
         &format!("{{.status.readyMachines}} {{.status.etcdMembers}} {up_to_date}"),
@@ -322,7 +291,7 @@ fn is_whole(site: &Site, status: &str) -> Result<()> {
     block_until("a status without a fault", MACHINES_LIMIT, || {
         site.run(status)
     })?;
-    application_runs(site)?;
+    application_works(site)?;
     let said = site.run("seedbed backup now")?;
     ensure!(!said.contains("missing"), "{said}");
     Ok(())

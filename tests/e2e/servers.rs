@@ -6,6 +6,7 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use testbed::application::Since;
 use testbed::clients::{Changes, Load, SOME};
 use testbed::machine::Machine;
 use testbed::rootfs::{self, Software};
@@ -13,12 +14,12 @@ use testbed::servers::Servers;
 use testbed::wait::{Hopeless, block_until};
 use testbed::{Component, StateDir, checkout};
 
-use crate::minimal;
 use crate::stage::{self, MACHINES_LIMIT, tell};
+use crate::{minimal, rescue, workloads};
 
 const KUBECONFIG: &str = "/root/prod.seedbed/kubeconfig";
 const CONTROL_PLANE: &str = "kubectl -n clusters get controlplanes.seedbed.dev prod";
-const UP: &str = "seedbed up -f cluster.yaml";
+pub const UP: &str = "seedbed up -f cluster.yaml";
 
 #[test]
 fn two_commands_make_a_cluster_that_manages_itself() {
@@ -28,14 +29,17 @@ fn two_commands_make_a_cluster_that_manages_itself() {
         refuses_before_it_changes_anything(site, &up)?;
         comes_up_although_it_is_interrupted(site, &up)?;
         manages_itself(site)?;
+        workloads::start_application(site)?;
+        let since = Since::now();
         changes_an_argument_without_a_failed_request(site)?;
         takes_a_worker_and_lets_it_go(site)?;
+        since.calls(&site.servers.servers)?.check_none_failed()?;
         has_one_holder_while_one_is_frozen(site)?;
         survives_the_loss_of_the_leader(site)
     });
 }
 
-/// Each server has a fault that the checks cannot see. Once these are mended, kube-proxy crashes as it does without
+/// Each server has a fault that the checks cannot see, or that comes after them. Once these are mended, kube-proxy crashes as it does without
 /// `nf_conntrack`: a container may not size that table.
 #[test]
 fn up_says_why_it_waits() {
@@ -66,11 +70,12 @@ fn up_says_why_it_waits() {
                 "nft delete table inet wall".to_owned(),
             ],
         ];
-        let on_each = |step: usize| {
-            let mut all = site.servers.servers.iter().zip(&faults);
-            all.try_for_each(|(server, fault)| server.shell_output(&fault[step]).map(drop))
+        let on = |index: usize, step: usize| {
+            site.servers.servers[index]
+                .shell_output(&faults[index][step])
+                .map(drop)
         };
-        on_each(0)?;
+        on(0, 0).and(on(1, 0))?;
         site.run("seedbed up -f crashing.yaml >said 2>&1 & echo $! >pid")?;
         let says = |wanted: &[&str]| {
             block_until(&format!("up to say {wanted:?}"), MACHINES_LIMIT, || {
@@ -80,6 +85,8 @@ fn up_says_why_it_waits() {
                 Ok(())
             })
         };
+        says(&["server-3: sending Seedbed"])?;
+        on(2, 0)?;
         says(&[
             "server-1: kubelet keeps exiting",
             "unknown flag: --no-such-flag",
@@ -87,7 +94,7 @@ fn up_says_why_it_waits() {
             &image,
             "server-3 listens at 10.0.0.13:2380, but does not answer",
         ])?;
-        on_each(1)?;
+        (0..3).try_for_each(|index| on(index, 1))?;
         says(&["pod kube-proxy-", "nf_conntrack"])?;
         block_until("the status to name kube-proxy", MACHINES_LIMIT, || {
             let (_, status) = site.attempt("seedbed status prod -n clusters")?;
@@ -120,23 +127,28 @@ fn a_cluster_with_ipv6_is_taken_over_by_helm_and_replaces_a_machine() {
     });
 }
 
+/// The laptop's files are those of the first day, and stay so.
 #[test]
-fn a_cluster_upgrades_itself_to_the_next_minor_release() {
-    on_servers(3, "10.0.0.10", |site| {
+fn a_cluster_upgrades_itself_to_the_next_minor_release_and_is_rescued_with_it() {
+    on_servers(4, "10.0.0.10", |site| {
         let older = testbed::build::OLDER_RELEASES[testbed::build::OLDER_RELEASES.len() - 1];
         let (software, images) = (Software::of_release(older)?, site.state.join("older.tar"));
+        let servers = &site.servers.servers;
         rootfs::write_images(&software, &images)?;
-        for server in &site.servers.servers {
+        for server in servers {
             fs::copy(&images, server.file("/srv/older.tar"))?;
             let kubelet = testbed::build::of_release("kubelet", older)?;
             fs::copy(kubelet, server.file("/usr/bin/kubelet"))?;
         }
         let [init, _] = commands_of_the_readme()?;
-        let as_older =
-            format!("sed 's/^  version: .*/  version: v{older}/' cluster.yaml >older.yaml");
+        let init = init.replace(" >", " --worker ubuntu@10.0.0.14 >");
+        let as_older = format!(
+            "cp cluster.yaml newer.yaml && sed -i 's/^  version: .*/  version: v{older}/' cluster.yaml"
+        );
         site.run(&format!(
-            "{init} && fit-to-testbed cluster.yaml && {as_older} && seedbed up -f older.yaml"
+            "{init} && fit-to-testbed cluster.yaml && {as_older} && {UP}"
         ))?;
+        workloads::start_application(site)?;
         let laptop = &site.servers.laptop;
         let load = Load::begin(
             site.state,
@@ -144,12 +156,38 @@ fn a_cluster_upgrades_itself_to_the_next_minor_release() {
             Some(laptop.namespace()),
             &SOME,
         )?;
-        tell("servers", &site.run(UP)?);
+        let since = Since::now();
+        site.run("kubectl apply -f newer.yaml")?;
+        let is_upgraded = || {
+            let kubelets = site
+                .run("kubectl get nodes -o jsonpath={.items[*].status.nodeInfo.kubeletVersion}")?;
+            ensure!(kubelets == [minimal::VERSION; 4].join(" "), "{kubelets}");
+            site.run("seedbed plan prod -n clusters && seedbed plan prod-workers -n clusters")?;
+            let grep = format!(
+                "grep kube-apiserver:{} /etc/kubernetes/manifests/*",
+                minimal::VERSION
+            );
+            servers[..3]
+                .iter()
+                .try_for_each(|server| server.shell_output(&grep).map(drop))
+        };
+        block_until("the upgrade", 2 * MACHINES_LIMIT, is_upgraded)?;
         load.end()?.check_nothing_failed(Changes::rollouts(1))?;
-        let versions =
-            site.run("kubectl get nodes -o jsonpath={.items[*].status.nodeInfo.kubeletVersion}")?;
-        ensure!(versions == [minimal::VERSION; 3].join(" "), "{versions}");
-        Ok(())
+        since.calls(servers)?.check_none_failed()?;
+        tell("servers", "upgraded");
+
+        servers[..2].iter().try_for_each(Machine::power_off)?;
+        tell(
+            "servers",
+            &site.run("seedbed restore -f cluster.yaml --yes --lost server-1 --lost server-2")?,
+        );
+        servers[..2].iter().try_for_each(Machine::boot)?;
+        rescue::is_whole(site, "seedbed status -f cluster.yaml")?;
+        block_until(
+            "the release from before the rescue",
+            MACHINES_LIMIT,
+            is_upgraded,
+        )
     });
 }
 
@@ -303,9 +341,9 @@ fn changes_an_argument_without_a_failed_request(site: &Site) -> Result<()> {
         Some(laptop.namespace()),
         &SOME,
     )?;
-    let argument = r"  apiServer:\n    extraArgs: [{name: event-ttl, value: 2h}]\n";
+    let argument = r"\n    - {name: event-ttl, value: 2h}";
     site.run(&format!(
-        "sed -i 's/^  addons:/{argument}&/' cluster.yaml && kubectl apply -f cluster.yaml"
+        "sed -i 's/^    extraArgs:/&{argument}/' cluster.yaml && kubectl apply -f cluster.yaml"
     ))?;
     block_until("the argument on all machines", MACHINES_LIMIT, || {
         let running =
@@ -382,10 +420,24 @@ fn survives_the_loss_of_the_leader(site: &Site) -> Result<()> {
         ))
     })?;
     let mut servers = site.servers.servers.iter();
-    let lost = servers.find(|server| server.name() == node).context(node)?;
+    let lost = servers
+        .find(|server| server.name() == node)
+        .context("no such server")?;
     lost.unplug()?;
     site.moves_away_from(lost)?;
-    site.awaits("{.status.readyMachines}", "2/3")
+    site.awaits("{.status.readyMachines}", "2/3")?;
+    block_until("calls without it", Duration::from_secs(200), || {
+        let since = Since::now();
+        std::thread::sleep(Duration::from_secs(8));
+        since
+            .calls(
+                site.servers
+                    .servers
+                    .iter()
+                    .filter(|server| server.name() != lost.name()),
+            )?
+            .check_none_failed()
+    })
 }
 
 pub struct Site<'a> {

@@ -278,7 +278,7 @@ impl MachineStage {
 }
 
 /// `examples/ha.yaml` under another name. Its API servers also log the operator's requests.
-fn manifest(name: &str) -> Result<Value> {
+pub fn manifest(name: &str) -> Result<Value> {
     const POLICY: &str = "/etc/kubernetes/audit-policy.json";
     let mut object = example::control_plane(name)?;
     let arg = |name: &str, value: &str| json!({"name": name, "value": value});

@@ -167,7 +167,10 @@ fn backups_that_fail_need_action_and_leave_the_exit_code_alone() {
     state.control_plane["spec"]["backup"] = json!({"volume": {}, "recipients": []});
     state.control_plane["status"]["backup"] = json!({"failure": "the operator has no volume"});
     let text = render(&state.view());
-    assert!(text.contains("Action needed: check its backups."), "{text}");
+    assert!(
+        text.contains("check its backups: the operator has no volume."),
+        "{text}"
+    );
     assert!(text.contains("Backups: none known"), "{text}");
     assert_eq!(verdict(&state.view()).exit_code(), 0);
 }
@@ -472,10 +475,7 @@ fn every_reason_has_a_text() {
             state.set(kind, "True", reason.as_str(), "why");
             let view = state.view();
             let first = render(&view).lines().next().unwrap().to_owned();
-            assert!(
-                first.contains(". Next: ") && first.contains(". Action needed: "),
-                "{first}"
-            );
+            assert!(first.contains(". Action needed: "), "{first}");
             let stored: &[Condition] = &view.control_plane.status.as_ref().unwrap().conditions;
             let is_true = |kind: &str| stored.iter().any(|c| c.type_ == kind && c.status == "True");
             let ready = is_true("Ready") && !is_true("Stalled");

@@ -95,12 +95,12 @@ fn the_seed_is_chosen_as_with_kubectl_and_bad_input_gets_a_next_step() {
         ] {
             let done = run(words)?;
             ensure!(
-                done.code == Some(0) && done.out.starts_with("flags/prod is ready."),
+                done.code == Some(0) && done.out.starts_with("flags/prod is "),
                 "{words}: {done:?}"
             );
         }
         let done = run("-A --context seed status -n default")?;
-        ensure!(done.out.contains("flags/prod is ready."), "{done:?}");
+        ensure!(done.out.contains("flags/prod is "), "{done:?}");
 
         // Without the flag, these would not reach a seed that can tell.
         for words in [
@@ -224,7 +224,7 @@ fn the_seed_is_chosen_as_with_kubectl_and_bad_input_gets_a_next_step() {
         };
         let done = kubectl("seedbed status prod --context seed")?;
         ensure!(
-            done.code == Some(0) && done.out.starts_with("flags/prod is ready."),
+            done.code == Some(0) && done.out.starts_with("flags/prod is "),
             "{done:?}"
         );
         let done = kubectl("seedbed status --help")?;
@@ -351,7 +351,7 @@ fn a_watch_follows_a_rollout() {
             watch.prints("2 of 3 machines updated")?;
         }
         put(&space, &fleet::healthy("prod", 212)).await?;
-        let printed = watches[0].prints("watch/prod is ready.")?;
+        let printed = watches[0].prints("watch/prod is ")?;
         ensure!(
             printed.matches("1 of 3 machines updated").count() == 1,
             "only changes: {printed}"

@@ -108,7 +108,7 @@ fn the_program_reads_a_real_api_server() -> Result<()> {
     ensure!(code == Some(0), "{text}{error}");
     ensure!(text.contains("clusters/prod is ready"), "{text}");
     ensure!(
-        text.contains("Secrets: 11 of 11 there"),
+        !text.contains("Secrets: "),
         "unlabelled ones count, too: {text}"
     );
     let (code, text, _) = run(&seed, &["-A"])?;

@@ -34,14 +34,14 @@ printf 'Host 10.0.0.*\n  ProxyJump ubuntu@%s\n' $mirror >root/.ssh/config
 new=(openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -days 3650)
 "${new[@]}" -subj /CN=testbed -keyout tmp/ca.key -out usr/local/share/ca-certificates/testbed.crt
 "${new[@]}" -subj /CN=mirror -keyout srv/mirror.pem -out srv/mirror.pem -CAkey tmp/ca.key \
-    -CA usr/local/share/ca-certificates/testbed.crt -addext "subjectAltName=IP:$mirror" -addext basicConstraints=CA:FALSE
+    -CA usr/local/share/ca-certificates/testbed.crt -addext "subjectAltName=IP:$mirror,DNS:registry.k8s.io,DNS:ghcr.io" -addext basicConstraints=CA:FALSE
 rm tmp/ca.key
 chroot . update-ca-certificates
 cat >etc/systemd/system/mirror.service <<'END'
 [Unit]
 ConditionHost=jump
 [Service]
-ExecStart=/bin/sh -c 'busybox httpd -p 127.0.0.1:80 -h /srv/mirror && exec socat -b 262144 OPENSSL-LISTEN:443,fork,reuseaddr,verify=0,cert=/srv/mirror.pem TCP:127.0.0.1:80'
+ExecStart=/bin/sh -c 'busybox httpd -p 127.0.0.1:80 -h /srv/mirror && exec socat -b 262144 OPENSSL-LISTEN:443,bind=198.18.0.3,fork,reuseaddr,verify=0,cert=/srv/mirror.pem TCP:127.0.0.1:80'
 [Install]
 WantedBy=multi-user.target
 END

@@ -1,7 +1,7 @@
 //! What a user of `seedbed adopt` has: servers on which the real kubeadm has made a cluster, and people have changed it since.
 //!
 //! It has RSA keys, a patch, an audit policy, a name in its certificates, and arguments that were added by hand: one on all
-//! machines, and one on the last. Workers have joined with a taint that is gone by now.
+//! machines, and one on the last. Workers have Debian's containerd 1, and have joined with a taint that is gone by now.
 
 use std::fs;
 use std::net::Ipv4Addr;
@@ -84,6 +84,9 @@ pub fn cluster(
             fs::copy(&program, server.file("/srv/mirror/kubelet"))?;
         }
         Servers::install_programs(server)?;
+        if index >= serving {
+            go_back_to_containerd_1(server)?;
+        }
         fs::copy(&program, server.file("/usr/bin/kubeadm"))?;
         kubeadm::prepare(server)?;
         write_files(server, index, serving, version)?;
@@ -121,6 +124,19 @@ pub fn cluster(
     }
     wait_for_pods(site, serving)?;
     Ok(balancer)
+}
+
+/// containerd 2 has imported the images by now.
+fn go_back_to_containerd_1(server: &Machine) -> Result<()> {
+    let unit = "/etc/systemd/system/containerd.service.d/testbed.conf /usr/lib/systemd/system/containerd.service";
+    server.shell_output(&format!("systemctl disable -q --now containerd && rm {unit} /usr/local/bin/containerd* /usr/local/bin/ctr /usr/sbin/runc"))?;
+    let pause = Software::built()?.tags.pause_reference();
+    let settings = format!(
+        "version = 2\n[plugins.'io.containerd.grpc.v1.cri']\nsandbox_image = '{pause}'\nrestrict_oom_score_adj = true\n"
+    );
+    fs::write(server.file("/etc/containerd/config.toml"), settings)?;
+    Servers::install_packages(server, "containerd")?;
+    server.shell_output("systemctl daemon-reload && systemctl enable -q --now containerd && ctr version | grep -c 'Version: *1\\.' | grep -x 2").map(drop)
 }
 
 /// Waits until all pods are ready, and have the edits.

@@ -17,12 +17,14 @@
 use std::path::Path;
 
 pub mod agent;
+pub mod application;
 pub mod build;
 pub mod by_kubeadm;
 pub mod cache;
 pub mod clients;
 pub mod example;
 pub mod firewall;
+pub mod flux;
 pub mod https;
 pub mod images;
 mod janitor;

@@ -58,6 +58,9 @@ pub const PROMETHEUS: [Program; 2] = [
     program("promtool", "prometheus"),
 ];
 
+/// What serves a repository to Flux.
+pub const GIT_SERVER: [Program; 2] = [program("git", "git"), program("busybox", "busybox")];
+
 /// What drives the page of `seedbed dashboard`, and checks the types of its script.
 pub const BROWSER: [Program; 3] = [
     program("chromium", "chromium"),

@@ -61,6 +61,11 @@ impl Servers {
                 let mut ip = netns::command(Some(machine.namespace()), "ip");
                 progress::output(ip.args(command.split(' ')))?;
             }
+            // They answer, and have no image that is not in the store.
+            fs::write(
+                machine.file("/etc/hosts"),
+                "127.0.0.1 localhost\n::1 localhost\n198.18.0.3 registry.k8s.io ghcr.io\n",
+            )?;
             anyhow::Ok(machine)
         };
         let servers = (1..=count).map(|number| machine(&format!("server-{number}"), 10 + number));
@@ -95,6 +100,22 @@ impl Servers {
         let start = "systemctl daemon-reload; systemctl enable -q --now containerd";
         server
             .shell_output(&format!("{INSTALL}; {start}"))
+            .map(drop)
+    }
+
+    /// Installs packages of Debian on a machine, which has no way to them itself.
+    pub fn install_packages(machine: &Machine, packages: &str) -> Result<()> {
+        const DOWNLOAD: &str = r#"mount --bind /etc/resolv.conf "$0/etc/resolv.conf" && mount --bind /dev "$0/dev"
+            chroot "$0" sh -ec "apt-get update -q && apt-get install -qy --download-only --no-install-recommends $1""#;
+        let mut download = Command::new("unshare");
+        download
+            .args(["--mount", "sh", "-ec", DOWNLOAD])
+            .arg(machine.file("/"))
+            .arg(packages);
+        progress::output(&mut download)?;
+        let install = "DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-download --no-install-recommends -o Dpkg::Options::=--force-confold";
+        machine
+            .shell_output(&format!("{install} {packages}"))
             .map(drop)
     }
 

@@ -47,6 +47,7 @@ mod servers;
 mod tokens;
 mod trio;
 mod upgrade;
+mod workloads;
 
 use std::time::Duration;
 
@@ -93,6 +94,8 @@ pub enum Benchmark {
     Restore,
     /// `seedbed restore -f` with 100 MiB, and its memory with 1 GiB.
     Rescue,
+    /// `seedbed up` with a worker, a rollout, and what an application notices of a dead server.
+    Workloads,
     /// Size of the program, and time to issue the certificates of a control plane.
     Footprint,
 }
@@ -180,6 +183,9 @@ fn measure(arguments: &Arguments, report: &mut Report) -> Result<()> {
     }
     if arguments.includes(Benchmark::Rescue) {
         rescue::measure(report)?;
+    }
+    if arguments.includes(Benchmark::Workloads) {
+        workloads::measure(report)?;
     }
     if arguments.includes(Benchmark::Adopt) {
         adopt::measure(report)?;

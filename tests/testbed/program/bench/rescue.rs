@@ -39,7 +39,7 @@ pub fn measure(report: &mut Report) -> Result<()> {
                 servers.servers[..2].iter().try_for_each(Machine::boot)?;
                 run(
                     servers,
-                    "kubectl -n clusters wait controlplane/prod --for=jsonpath={.status.etcdMembers}=3/3 --timeout=10m",
+                    "kubectl -n clusters wait controlplanes.seedbed.dev/prod --for=jsonpath={.status.etcdMembers}=3/3 --timeout=10m",
                 )?;
             }
         }

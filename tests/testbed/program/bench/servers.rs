@@ -68,7 +68,7 @@ pub fn run(servers: &Servers, line: &str) -> Result<String> {
     ])
 }
 
-fn init(servers: &Servers, flags: &str) -> Result<String> {
+pub fn init(servers: &Servers, flags: &str) -> Result<String> {
     let init = "seedbed init ubuntu@10.0.0.{11,12,13} --virtual-ip 10.0.0.10";
     run(
         servers,

@@ -276,7 +276,11 @@ fn stamp(path: &Path) -> Result<String> {
 
 /// The folder `<cache>/<name>-<hash of key>`. If it is missing, `build` creates it under another name first, so that a folder
 /// with the final name is complete. Other runs wait meanwhile.
-fn cached(name: &str, key: &[&str], build: impl FnOnce(&Path) -> Result<()>) -> Result<PathBuf> {
+pub(crate) fn cached(
+    name: &str,
+    key: &[&str],
+    build: impl FnOnce(&Path) -> Result<()>,
+) -> Result<PathBuf> {
     let mut hash = Sha256::new();
     for part in key {
         hash.update((part.len() as u64).to_le_bytes());
