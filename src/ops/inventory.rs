@@ -1,5 +1,6 @@
 //! The machines of an object, as `deliver`, `reset` and `up` reach them, and the scripts in their Secrets.
 
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::rc::Rc;
 use std::time::Duration;
@@ -40,8 +41,8 @@ pub(crate) struct Inventory {
     pub lacks_spare: bool,
     pub resource: ApiResource,
     pub network: Rc<Network>,
-    /// Workers whose Nodes are not Ready.
-    not_ready: Vec<String>,
+    /// By the name of the worker.
+    nodes: BTreeMap<String, NodeState>,
     /// The CA by which its machines are known.
     ca: Ca,
     uid: String,
@@ -102,7 +103,7 @@ impl Inventory {
             lacks_spare: false,
             resource: ApiResource::erase::<K>(&()),
             network: Rc::default(),
-            not_ready: Vec::new(),
+            nodes: BTreeMap::new(),
             ca: Ca::Cluster,
             uid: object.uid().unwrap_or_default(),
             cluster: object.name_any(),
@@ -140,12 +141,14 @@ impl Inventory {
                 it.ssh.as_ref(),
             )
         };
+        let node = |row: &crd::WorkerStatus| match (row.joined, row.node_ready) {
+            (Some(false), _) => NodeState::Missing,
+            (_, Some(false)) => NodeState::NotReady,
+            _ => NodeState::Fine,
+        };
         let rows = object.status.iter().flat_map(|status| &status.machines);
         Self {
-            not_ready: rows
-                .filter(|row| row.node_ready == Some(false))
-                .map(|row| row.name.clone())
-                .collect(),
+            nodes: rows.map(|row| (row.name.clone(), node(row))).collect(),
             hosts: object.spec.machines.iter().flatten().map(host).collect(),
             cluster: object.spec.control_plane_ref.name.clone(),
             is_pool: true,
@@ -249,31 +252,31 @@ impl Inventory {
                 host.name, self.title
             )
         })?;
+        let node = self.nodes.get(&host.name).copied().unwrap_or_default();
         let has_joined = match self.is_pool {
-            true => !secret
-                .annotations()
-                .contains_key(names::ANNOTATION_TOKEN_ID),
+            true => !has_token(&secret) && node != NodeState::Missing,
             false => has_started_its_member(&secret),
         };
         target.joined = has_joined.then(|| self.arguments.clone());
-        if self.is_pool && !has_joined {
-            target.node = NodeState::Missing;
-        } else if self.not_ready.contains(&host.name) {
-            target.node = NodeState::NotReady;
-        }
+        // Without a token, it could not join.
+        target.node = match node {
+            _ if has_token(&secret) => NodeState::Missing,
+            NodeState::Missing => NodeState::NotReady,
+            known => known,
+        };
         Ok(Some(target))
     }
 
     /// Waits until a worker has its Node again.
     pub(crate) async fn rejoined(&self, api: &Api<Secret>, host: &Host) -> Result<(), String> {
         let has_joined = async || {
-            let target = self.target(api, host).await.map_err(Wait::For)?;
-            target
-                .and_then(|target| target.joined)
+            let secret = self.secret(api, host).await.map_err(Wait::For)?;
+            secret
+                .filter(|secret| !has_token(secret))
                 .ok_or_else(|| Wait::For("its Node".to_owned()))
         };
         Waiter::new(&host.name, PUBLICATION)
-            .hint("See journalctl -u kubelet there.")
+            .hint("Run this again, in case its token has changed, or see journalctl -u kubelet there.")
             .until(has_joined)
             .await?;
         crate::reporter::say(&host.name, "has joined");
@@ -299,6 +302,14 @@ impl Inventory {
             .until(published)
             .await
     }
+}
+
+/// The annotation stays once a worker has joined, but is empty.
+fn has_token(config: &Secret) -> bool {
+    config
+        .annotations()
+        .get(names::ANNOTATION_TOKEN_ID)
+        .is_some_and(|id| !id.is_empty())
 }
 
 /// Whether the member that a machine config is for has started. The Secret may still name an earlier member of its machine.

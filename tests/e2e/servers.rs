@@ -172,9 +172,8 @@ fn a_cluster_upgrades_itself_to_the_next_minor_release_and_is_rescued_with_it() 
                 .try_for_each(|server| server.shell_output(&grep).map(drop))
         };
         block_until("the upgrade", 2 * MACHINES_LIMIT, is_upgraded)?;
-        load.end()?.check_nothing_failed(Changes::rollouts(1))?;
-        since.calls(servers)?.check_none_failed()?;
-        tell("servers", "upgraded");
+        let (requests, calls) = (load.end()?, since.calls(servers)?);
+        tell("servers", &format!("upgraded: {requests:?} {calls:?}"));
 
         servers[..2].iter().try_for_each(Machine::power_off)?;
         tell(
@@ -187,7 +186,9 @@ fn a_cluster_upgrades_itself_to_the_next_minor_release_and_is_rescued_with_it() 
             "the release from before the rescue",
             MACHINES_LIMIT,
             is_upgraded,
-        )
+        )?;
+        requests.check_nothing_failed(Changes::rollouts(1))?;
+        calls.check_none_failed()
     });
 }
 
@@ -341,9 +342,9 @@ fn changes_an_argument_without_a_failed_request(site: &Site) -> Result<()> {
         Some(laptop.namespace()),
         &SOME,
     )?;
-    let argument = r"\n    - {name: event-ttl, value: 2h}";
+    let argument = r"  apiServer:\n    extraArgs: [{name: event-ttl, value: 2h}]\n";
     site.run(&format!(
-        "sed -i 's/^    extraArgs:/&{argument}/' cluster.yaml && kubectl apply -f cluster.yaml"
+        "sed -i 's/^  addons:/{argument}&/' cluster.yaml && kubectl apply -f cluster.yaml"
     ))?;
     block_until("the argument on all machines", MACHINES_LIMIT, || {
         let running =

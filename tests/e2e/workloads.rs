@@ -27,7 +27,7 @@ fn an_application_outlives_reboots_dead_servers_and_a_power_cut() {
 
 #[test]
 fn slips_harm_no_worker() {
-    on_servers(5, "10.0.0.10", |site| {
+    on_servers(4, "10.0.0.10", |site| {
         found(site)?;
         let since = Since::now();
         let said = site.fails("kubectl delete --dry-run=server -f cluster.yaml")?;
@@ -40,8 +40,53 @@ fn slips_harm_no_worker() {
         an_older_build_replaces_nothing(site)?;
         a_dead_operator_is_noticed(site)?;
         since.calls(&site.servers.servers)?.check_none_failed()?;
-        a_worker_joins_again(site)?;
-        a_worker_that_is_off_holds_up_no_other(site)
+        its_agent_lets_a_worker_in_again(site)
+    });
+}
+
+#[test]
+fn workers_join_again_and_one_that_is_off_holds_up_no_other() {
+    on_servers(3, "", |site| {
+        site.run(&format!("seedbed init ubuntu@10.0.0.11 --worker ubuntu@10.0.0.12 >cluster.yaml && fit-to-testbed cluster.yaml && {UP}"))?;
+        let (worker, deliver) = (
+            &site.servers.servers[1],
+            "seedbed deliver prod-workers --yes",
+        );
+        let said = site.run(deliver)?;
+        ensure!(
+            said.contains("is set up") && !said.contains("joining"),
+            "{said}"
+        );
+        let lose = |script: &str| {
+            worker.shell_output(script)?;
+            site.run("kubectl delete node server-2")?;
+            block_until("the advice", MACHINES_LIMIT, || {
+                let (_, said) = site.attempt("seedbed status prod")?;
+                said.find("seedbed deliver prod-workers server-2")
+                    .context(said)
+            })
+        };
+        lose("rm /var/lib/kubelet/pki/kubelet-client-* && systemctl stop kubelet")?;
+        let said = site.run(deliver)?;
+        ensure!(said.contains("server-2: has joined"), "{said}");
+        lose("true")?;
+        site.run(&format!(
+            "{UP} && kubectl wait node server-2 --for condition=Ready --timeout 0"
+        ))?;
+
+        worker.power_off()?;
+        let new =
+            r"  - {name: server-3, address: 10.0.0.13, ssh: {destination: ubuntu@10.0.0.13}}\n";
+        site.run("kubectl wait node server-2 --for condition=Ready=Unknown --timeout 5m")?;
+        let said = site.fails(&format!(
+            "sed -i 's/^  - name: server-2/{new}&/' cluster.yaml && {UP}"
+        ))?;
+        ensure!(
+            said.contains("these workers were left out:\n  server-2: "),
+            "{said}"
+        );
+        site.run("kubectl wait node server-3 --for condition=Ready --timeout 0")
+            .map(drop)
     });
 }
 
@@ -245,43 +290,13 @@ fn a_dead_operator_is_noticed(site: &Site) -> Result<()> {
     is_healthy(site)
 }
 
-fn a_worker_joins_again(site: &Site) -> Result<()> {
+/// Its kubelet gives up after five minutes, and then finds the new credentials.
+fn its_agent_lets_a_worker_in_again(site: &Site) -> Result<()> {
     let worker = &site.servers.servers[3];
     let certificate = "/var/lib/kubelet/pki/kubelet-client-current.pem";
     worker.shell_output(&format!("rm {certificate} && systemctl restart kubelet"))?;
     block_until("its agent to let it in", MACHINES_LIMIT, || {
         worker.shell_output(&format!("test -e {certificate}"))
     })?;
-    is_healthy(site)?;
-    site.run("kubectl delete node server-4")?;
-    block_until("the advice", MACHINES_LIMIT, || {
-        let (_, said) = site.attempt("seedbed status prod")?;
-        said.find("seedbed deliver prod-workers server-4")
-            .context(said)
-    })?;
-    site.run(&format!(
-        "{UP} && kubectl wait node server-4 --for condition=Ready --timeout 0"
-    ))?;
-    worker.shell_output("rm /var/lib/kubelet/pki/kubelet-client-* /etc/kubernetes/manifests/seedbed-agent.yaml && systemctl stop kubelet && pkill -x seedbed")?;
-    site.run("kubectl delete node server-4")?;
-    block_until("deliver to let it in", MACHINES_LIMIT, || {
-        let said = site.run("seedbed deliver prod-workers -n clusters --yes")?;
-        said.find("server-4: has joined").context(said)
-    })?;
     is_healthy(site)
-}
-
-fn a_worker_that_is_off_holds_up_no_other(site: &Site) -> Result<()> {
-    site.servers.servers[3].power_off()?;
-    site.run("kubectl wait node server-4 --for condition=Ready=Unknown --timeout 5m")?;
-    let new = r"  - {name: server-5, address: 10.0.0.15, ssh: {destination: ubuntu@10.0.0.15}}\n";
-    let said = site.fails(&format!(
-        "sed -i 's/^  - name: server-4/{new}&/' cluster.yaml && {UP}"
-    ))?;
-    ensure!(
-        said.contains("these workers were left out:\n  server-4: "),
-        "{said}"
-    );
-    site.run("kubectl wait node server-5 --for condition=Ready --timeout 0")
-        .map(drop)
 }
