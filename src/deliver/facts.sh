@@ -29,7 +29,7 @@ cat /proc/net/tcp /proc/net/tcp6 | awk '$4 == "0A" { sub(".*:", "", $2); print $
 
 ip -o route show | awk '$1 ~ /\// && !/ dev (cni|flannel|cali|cilium|tunl|vxlan)/ && !/^blackhole/ { print $1 }' | head -n 64 | each route
 sed -n 's/^\(export \)\{0,1\}https_proxy=//Ip' /etc/environment | tr -d "\"'" | each proxy
-[ -w /usr/bin ] || fact read-only-usr yes
+[ -w /usr/bin ] || [ ! -w /etc ] || fact read-only-usr yes
 
 for program in ip curl wget tar gzip ctr runc; do ! has $program || fact program $program; done
 [ ! -e /usr/bin/kubelet ] || fact kubelet "$(/usr/bin/kubelet --version | cut -d' ' -f2)"

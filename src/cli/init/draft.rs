@@ -70,20 +70,7 @@ pub(super) fn manifest(
         head("ControlPlane", &name),
         cluster.version
     );
-    let shared = cluster.virtual_ip.map(|address| address.to_string());
-    if let Some(host) = cluster.endpoint.or(shared.as_deref()) {
-        writeln!(text, "  endpoint:\n    host: {}", scalar(host))?;
-    }
-    match (shared, cluster.endpoint) {
-        (Some(address), Some(_)) => {
-            writeln!(text, "    virtualIP:\n      address: {}", scalar(&address))?
-        }
-        (Some(_), None) => text.push_str("    virtualIP: {}\n"),
-        (None, _) => {}
-    }
-    if cluster.virtual_ip.is_some() {
-        text.push_str("  # The virtual IP notices a restart sooner than a load balancer does.\n  apiServer:\n    extraArgs:\n    - {name: shutdown-delay-duration, value: 5s}\n");
-    }
+    text += &cluster.endpoint();
     let count = serving.len().min(7);
     writeln!(text, "  replicas: {}", count + count % 2 - 1)?;
     cluster.list(&mut text, serving, true);
@@ -94,7 +81,18 @@ pub(super) fn manifest(
         scalar(pods),
         scalar(services)
     )?;
-    settings(&mut text, serving, "    source:\n      url: {}\n", &files);
+    // By default, CoreDNS would go down with a tainted machine, and the pods of an only machine would have nowhere to go.
+    let drain = if machines.len() == 1 {
+        "    drain: Never\n"
+    } else {
+        "    drain: Minor\n"
+    };
+    settings(
+        &mut text,
+        serving,
+        ["    source:\n      url: {}\n", drain],
+        &files,
+    );
     text.push_str("  # Hourly, encrypted, on these machines. To keep one elsewhere: seedbed backup now --output DIR\n  backup:\n    machines: {}\n    recipients:\n");
     for recipient in cluster.recipients {
         writeln!(text, "    - {}", scalar(recipient))?;
@@ -113,7 +111,7 @@ pub(super) fn manifest(
         let pool = head("NodePool", &scalar(&format!("{}-workers", cluster.name)));
         writeln!(text, "---\n{pool}  controlPlaneRef:\n    name: {name}")?;
         cluster.list(&mut text, workers, false);
-        settings(&mut text, workers, "", &files);
+        settings(&mut text, workers, ["", ""], &files);
     }
     if !matches!(cluster.plugin, Plugin::Flannel) {
         note(
@@ -220,6 +218,21 @@ impl<'a> Cluster<'a> {
         })
     }
 
+    /// The lines of `spec.endpoint`.
+    fn endpoint(&self) -> String {
+        let shared = self.virtual_ip.map(|address| scalar(&address.to_string()));
+        let virtual_ip = match (&shared, self.endpoint) {
+            (None, None) => return String::new(),
+            (None, Some(host)) => return format!("  endpoint:\n    host: {}\n", scalar(host)),
+            (Some(address), None) => format!("host: {address}\n    virtualIP: {{}}"),
+            (Some(address), Some(host)) => format!(
+                "host: {}\n    virtualIP:\n      address: {address}",
+                scalar(host)
+            ),
+        };
+        format!("  endpoint:\n    {virtual_ip}\n")
+    }
+
     /// Those of the proxy and the mirrors.
     fn files(&self, machines: &[Machine<'_>], ranges: [&str; 2]) -> Result<Vec<File>, String> {
         let mut exempt: Vec<String> = machines
@@ -270,8 +283,13 @@ impl<'a> Cluster<'a> {
     }
 }
 
-/// Writes what a ControlPlane and a NodePool have alike. `kubelet` has further lines of that field.
-fn settings(text: &mut String, machines: &[Machine<'_>], kubelet: &str, files: &[File]) {
+/// Writes what a ControlPlane and a NodePool have alike. `kubelet` and `rollout` have further lines of those fields.
+fn settings(
+    text: &mut String,
+    machines: &[Machine<'_>],
+    [kubelet, rollout]: [&str; 2],
+    files: &[File],
+) {
     let any = |fact| machines.iter().any(|machine| machine.server.facts.is(fact));
     let mut config = String::new();
     config.extend(any("cgroup-v1").then_some("      failCgroupV1: false\n"));
@@ -285,6 +303,7 @@ fn settings(text: &mut String, machines: &[Machine<'_>], kubelet: &str, files: &
         let _ = write!(text, "  kubelet:\n{kubelet}{head}{config}");
     }
     text.push_str("  agent:\n    enabled: true\n  rollout:\n    strategy: InPlace\n    onDrainTimeout: Wait\n");
+    text.push_str(rollout);
     text.push_str("  machineConfig:\n    format: Script\n    installation: {}\n");
     text.extend((!files.is_empty()).then_some("    files:\n"));
     for (path, content) in files {
