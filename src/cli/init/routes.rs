@@ -15,10 +15,17 @@ fn is_url(text: &str) -> bool {
     let is_plain = text
         .bytes()
         .all(|byte| byte.is_ascii_graphic() && !b"\"'\\`$*?".contains(&byte));
+    let has_number_as_port = |url: &Uri| {
+        url.port().is_some()
+            || url
+                .authority()
+                .zip(url.host())
+                .is_some_and(|(all, host)| all.as_str().ends_with(host))
+    };
     is_plain
-        && text
-            .parse::<Uri>()
-            .is_ok_and(|url| matches!(url.scheme_str(), Some("http" | "https")))
+        && text.parse::<Uri>().is_ok_and(|url| {
+            matches!(url.scheme_str(), Some("http" | "https")) && has_number_as_port(&url)
+        })
 }
 
 /// The file for a proxy at `url`, which may have a password, so no error shows it. Machines reach all that is `exempt` directly.

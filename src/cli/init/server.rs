@@ -80,8 +80,8 @@ impl Server<'_> {
             own.join(", ")
         };
         format!(
-            "{} has no address that is its own alone, of the others' family and in --network; it has: {own}. Give it one, and name \
-             each server once",
+            "{} has no usable address; it has: {own}. It needs one that no other server has, in the same IP family as theirs, and \
+             inside --network if you give that",
             self.destination
         )
     }

@@ -144,6 +144,7 @@ fn a_proxy_and_mirrors_reach_servers_and_workers() {
     );
     for wrong in [
         "https://mirror",
+        "docker.io=https://mirror:abc",
         "../x=https://mirror",
         "docker.io=https://a\"b",
         "docker.io=https://me:pw@mirror",
