@@ -92,7 +92,6 @@ rules:
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, patch]
-
 ---
 # Source: seedbed/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -110,7 +109,24 @@ rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [get, create, update]
-
+---
+# Source: seedbed/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: seedbed-liveness
+  namespace: seedbed-system
+  labels:
+    app.kubernetes.io/name: seedbed
+    app.kubernetes.io/instance: seedbed
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: seedbed-0.1.0
+rules:
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    resourceNames: [seedbed]
+    verbs: [get]
 ---
 # Source: seedbed/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -132,7 +148,6 @@ subjects:
   - kind: ServiceAccount
     name: seedbed
     namespace: seedbed-system
-
 ---
 # Source: seedbed/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -154,6 +169,25 @@ subjects:
   - kind: ServiceAccount
     name: seedbed
     namespace: seedbed-system
+---
+# Source: seedbed/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: seedbed-liveness
+  namespace: seedbed-system
+  labels:
+    app.kubernetes.io/name: seedbed
+    app.kubernetes.io/instance: seedbed
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: seedbed-0.1.0
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: seedbed-liveness
+subjects:
+  - {apiGroup: rbac.authorization.k8s.io, kind: Group, name: "system:authenticated"}
 
 ---
 # Source: seedbed/templates/deployment.yaml
@@ -297,7 +331,6 @@ spec:
         oldObject.kind + ' ' + oldObject.metadata.name + ' is protected; to delete it, first run: kubectl -n ' +
         oldObject.metadata.namespace + ' annotate ' + request.resource.resource + '.seedbed.dev ' +
         oldObject.metadata.name + ' seedbed.dev/protected-'
-
 ---
 # Source: seedbed/templates/admissionpolicy.yaml
 apiVersion: admissionregistration.k8s.io/v1
@@ -334,7 +367,6 @@ spec:
         'this would delete ControlPlane ' + params.metadata.name + ', which is protected; first run: kubectl -n ' +
         params.metadata.namespace + ' annotate controlplanes.seedbed.dev ' + params.metadata.name +
         ' seedbed.dev/protected-'
-
 ---
 # Source: seedbed/templates/admissionpolicy.yaml
 apiVersion: admissionregistration.k8s.io/v1
@@ -371,7 +403,6 @@ spec:
         'this would delete EtcdCluster ' + params.metadata.name + ', which is protected; first run: kubectl -n ' +
         params.metadata.namespace + ' annotate etcdclusters.seedbed.dev ' + params.metadata.name +
         ' seedbed.dev/protected-'
-
 ---
 # Source: seedbed/templates/admissionpolicy.yaml
 apiVersion: admissionregistration.k8s.io/v1
@@ -408,7 +439,6 @@ spec:
         'this would delete NodePool ' + params.metadata.name + ', which is protected; first run: kubectl -n ' +
         params.metadata.namespace + ' annotate nodepools.seedbed.dev ' + params.metadata.name +
         ' seedbed.dev/protected-'
-
 ---
 # Source: seedbed/templates/admissionpolicy.yaml
 apiVersion: admissionregistration.k8s.io/v1
@@ -430,7 +460,6 @@ spec:
         - key: kubernetes.io/metadata.name
           operator: In
           values: ["the-namespace"]
-
 ---
 # Source: seedbed/templates/admissionpolicy.yaml
 apiVersion: admissionregistration.k8s.io/v1
@@ -454,7 +483,6 @@ spec:
     namespaceSelector:
       matchLabels:
         kubernetes.io/metadata.name: "the-namespace"
-
 ---
 # Source: seedbed/templates/admissionpolicy.yaml
 apiVersion: admissionregistration.k8s.io/v1
@@ -478,7 +506,6 @@ spec:
     namespaceSelector:
       matchLabels:
         kubernetes.io/metadata.name: "the-namespace"
-
 ---
 # Source: seedbed/templates/admissionpolicy.yaml
 apiVersion: admissionregistration.k8s.io/v1

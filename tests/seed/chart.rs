@@ -107,7 +107,7 @@ fn the_operator_has_a_volume_and_lends_its_credentials_only_if_the_values_say_so
 /// `seedbed up` has no Helm, so it carries what Helm renders. `UPDATE=1` writes that file.
 #[test]
 fn up_installs_what_the_chart_renders() -> Result<()> {
-    let (home, folder) = (tempfile::tempdir()?, root().join("src/cli/up"));
+    let (home, folder) = (tempfile::tempdir()?, root().join("src/ops"));
     let (chart, values) = (chart(), folder.join("values.yaml").display().to_string());
     let release = [
         "template",
@@ -224,7 +224,13 @@ fn roles_grant_what_the_table_says_and_nothing_is_cluster_scoped() -> Result<()>
         (vec![], vec!["seedbed-system"]),
         (vec!["--set", "watchNamespaces={b,a}"], vec!["a", "b"]),
     ] {
-        let objects = render(&extra)?;
+        let mut objects = render(&extra)?;
+        // Everybody may see whether the operator lives, and nothing else.
+        let liveness: Vec<_> = objects
+            .extract_if(.., |one| one["metadata"]["name"] == "sb-liveness")
+            .collect();
+        let rule = serde_json::json!({"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "resourceNames": ["sb"], "verbs": ["get"]});
+        ensure!(only(&liveness, "Role")["rules"] == serde_json::json!([rule]));
         for kind in [
             "ClusterRole",
             "ClusterRoleBinding",

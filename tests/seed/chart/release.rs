@@ -115,7 +115,8 @@ async fn nothing_missing(client: &Client, settings: &Settings) -> Result<()> {
 /// Waits until the operator has exactly these grants in addition to those of every service account.
 async fn allows(clients: &Clients, namespace: &str, expected: &BTreeSet<Grant>) -> Result<()> {
     until("exactly these rights", async || {
-        let common = allowed(&clients.other, namespace).await?;
+        // Everybody may read one Lease.
+        let common = &allowed(&clients.other, namespace).await? - expected;
         let found = &allowed(&clients.operator, namespace).await? - &common;
         let (lacks, exceeds) = (expected - &found, &found - expected);
         ensure!(

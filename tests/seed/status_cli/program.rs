@@ -106,7 +106,7 @@ fn the_program_reads_a_real_api_server() -> Result<()> {
     }
     let (code, text, error) = run(&seed, &["prod", "-n", "clusters"])?;
     ensure!(code == Some(0), "{text}{error}");
-    ensure!(text.contains("clusters/prod is ready"), "{text}");
+    ensure!(text.contains("clusters/prod is healthy"), "{text}");
     ensure!(
         !text.contains("Secrets: "),
         "unlabelled ones count, too: {text}"
