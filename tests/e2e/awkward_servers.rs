@@ -86,6 +86,18 @@ fn up_refuses_with_the_fix_and_then_works() {
     });
 }
 
+/// All of them are one server, so `init` refuses them once each has answered.
+#[test]
+fn a_hundred_logins_get_through_a_jump_host_with_the_default_limits() {
+    on_servers(1, "", |site| {
+        site.run(r"printf 'Host w-*\n  HostName 10.0.0.11\n  User ubuntu\n  ProxyJump ubuntu@198.18.0.3\n' >>.ssh/config")?;
+        let said = site.fails("time seedbed init w-0 $(seq -f --worker=w-%g 100)")?;
+        tell("awkward", &said);
+        ensure!(said.contains("w-0 has no usable address"), "{said}");
+        Ok(())
+    });
+}
+
 fn with_password(arguments: &str) -> String {
     format!("seedbed {arguments} --ask-sudo-password <password")
 }

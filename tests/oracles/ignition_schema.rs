@@ -130,6 +130,7 @@ fn machines_of_every_kind_are_accepted_and_small() {
             .join("examples")
             .join(example);
         let text = std::fs::read_to_string(file).expect("example");
+        let text = text.split("\n---\n").next().expect("a document");
         let (head, format) = (
             "\n  machineConfig:\n",
             "    format: Ignition\n    osPreparation: true\n",

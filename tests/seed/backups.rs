@@ -191,7 +191,10 @@ fn a_backup_in_s3_opens_with_stock_tools_and_each_mistake_has_its_message() {
                 json!({"spec": neighbour}),
             ))
             .await?;
-        let spec = json!({"version": "v1.36.8", "machines": [{"name": "cp-1", "address": address(1)}], "backup": backup(s3.spec())});
+        // As Object Lock demands them. The server verifies each.
+        let mut with_checksums = s3.spec();
+        with_checksums["checksum"] = true.into();
+        let spec = json!({"version": "v1.36.8", "machines": [{"name": "cp-1", "address": address(1)}], "backup": backup(with_checksums)});
         let object: Value = minimal::control_plane(json!({"spec": spec}));
         space.control_plane(object.clone()).await?;
         space.published("prod").await?;
@@ -279,6 +282,7 @@ fn a_backup_in_s3_opens_with_stock_tools_and_each_mistake_has_its_message() {
             json_patch::merge(&mut wanted, &differs);
             let mut patch = s3.spec();
             patch["region"] = Value::Null;
+            patch["checksum"] = Value::Null;
             patch
                 .as_object_mut()
                 .unwrap()

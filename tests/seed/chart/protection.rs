@@ -36,7 +36,7 @@ pub fn check(release: &Release<'_>) -> Result<()> {
         release.kubectl(&["create", "namespace", namespace])?;
     }
     let example = std::fs::read_to_string(root().join("examples/production.yaml"))?;
-    let production: Value = serde_saphyr::from_str(&example)?;
+    let production: Value = serde_saphyr::from_multiple(&example)?.remove(0);
     create("clusters", &production)?;
     allowed(&["-n", "clusters", "controlplane", "production"]).context("without the policy")?;
     let values = "admissionPolicy.enabled=true,watchNamespaces={clusters,open}";

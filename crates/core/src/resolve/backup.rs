@@ -260,6 +260,10 @@ mod tests {
                 "https://b.s3.eu-west-1.amazonaws.com",
             ),
             (
+                json!({"bucket": "b.example", "region": "eu-west-1"}),
+                "https://s3.eu-west-1.amazonaws.com/b.example",
+            ),
+            (
                 json!({"bucket": "b", "endpoint": "http://[::1]:9000/"}),
                 "http://[::1]:9000/b",
             ),
@@ -269,7 +273,9 @@ mod tests {
             ),
         ] {
             let policy = resolved(s3, &format!("age1{}", "q".repeat(58))).unwrap();
-            assert_eq!(policy.bucket.unwrap().url, url);
+            let bucket = policy.bucket.unwrap();
+            assert_eq!(bucket.url, url);
+            assert_eq!(bucket.sends_checksums, url.contains("amazonaws"));
         }
     }
 
