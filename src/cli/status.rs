@@ -150,7 +150,11 @@ async fn of_site(site: &Site, files: &[PathBuf]) -> Result<Answer, Box<dyn Error
     if let Ok(client) = cluster.ready().await
         && !rescue::is_under_way(site)
     {
-        return Box::pin(named(&Reader::new(client), site.name(), site.namespace())).await;
+        let answer = Box::pin(named(&Reader::new(client), site.name(), site.namespace())).await;
+        // An API server still says that it is ready for some seconds after etcd has lost its quorum.
+        if answer.is_ok() || cluster.ready().await.is_ok() {
+            return answer;
+        }
     }
     let files = files.iter().map(|file| format!(" -f {}", argument(file)));
     let command = format!("seedbed restore{}", files.collect::<String>());

@@ -77,7 +77,8 @@ impl Diagnosis {
                 &*have_expired,
                 "{restore} renews them, and keeps etcd's data",
             )
-        } else if has_api {
+        } else if has_api && survey.has_quorum() {
+            // For some seconds after etcd has lost its quorum, an API server repeats the result of its last check.
             let next = "Seedbed replaces lost members by itself; to go back to older data, add --backup latest";
             (
                 Finding::Healthy,
@@ -271,6 +272,7 @@ mod tests {
             finding([alone(), off(), blank()], false),
             Finding::LostQuorum
         );
+        assert_eq!(finding([alone(), off(), off()], true), Finding::LostQuorum);
         assert_eq!(
             finding([alone(), own(&["@data yes"]), State::Foreign], false),
             Finding::LostQuorum
