@@ -13,7 +13,7 @@ use crate::machine::restore::{ROUTE, RestoreOrder, RestoreTask};
 use crate::manifests::ArgOwner;
 use crate::objects::ledger;
 
-/// How often a part of a snapshot is sent before all are sent again.
+/// How often an order or a part of a snapshot is sent. A busy agent may need longer for its answer than a connection lasts.
 const TRIES: usize = 3;
 
 /// The agents of the machines in a restore. Errors are for people.
@@ -49,10 +49,22 @@ pub(crate) async fn order(
         task,
     };
     let body = serde_json::to_vec(&order).map_err(|error| error.to_string())?;
-    let answer = agents
-        .call(&seen.address, http::Request::post(ROUTE).body(body))
-        .await;
-    answer.map(drop).map_err(|why| format!("{machine}: {why}"))
+    let post = || http::Request::post(ROUTE).body(body.clone());
+    let sent = insist(agents, &seen.address, post).await;
+    sent.map_err(|why| format!("{machine}: {why}"))
+}
+
+async fn insist(
+    agents: &impl Agents,
+    address: &str,
+    request: impl Fn() -> http::Result<http::Request<Vec<u8>>>,
+) -> Result<(), String> {
+    for _ in 1..TRIES {
+        if agents.call(address, request()).await.is_ok() {
+            return Ok(());
+        }
+    }
+    agents.call(address, request()).await.map(drop)
 }
 
 pub(crate) async fn stop(agents: &impl Agents, machines: &[String]) -> Result<(), String> {
@@ -81,12 +93,7 @@ pub(crate) async fn send(
         }
         let rest = waiting.split_off(size.min(waiting.len()));
         let put = || http::Request::put(format!("{ROUTE}/{uid}/{offset}")).body(waiting.clone());
-        let mut sent = agents.call(&founder.address, put()).await;
-        for _ in 1..TRIES {
-            if sent.is_err() {
-                sent = agents.call(&founder.address, put()).await;
-            }
-        }
+        let sent = insist(agents, &founder.address, put).await;
         sent.map_err(|why| format!("{}: {why}", founder.name))?;
         (offset, waiting) = (offset + waiting.len(), rest);
     }

@@ -54,16 +54,7 @@ impl Agents for Observed<'_> {
         address: &str,
         request: http::Result<http::Request<Vec<u8>>>,
     ) -> Result<String, String> {
-        // An order may be repeated, and a busy machine loses an answer now and then.
-        let request = request.map_err(|error| error.to_string())?;
-        let mut answer = self.tunnels.call(address, Ok(request.clone())).await;
-        for _ in 0..2 {
-            if answer.is_err() {
-                tokio::time::sleep(GLANCE).await;
-                answer = self.tunnels.call(address, Ok(request.clone())).await;
-            }
-        }
-        answer
+        self.tunnels.call(address, request).await
     }
 }
 
