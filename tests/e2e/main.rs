@@ -32,6 +32,7 @@ mod adoption;
 mod agent;
 mod alerts;
 mod any_order;
+mod awkward_backups;
 mod awkward_servers;
 mod bring_up;
 mod cluster;

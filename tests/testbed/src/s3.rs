@@ -17,6 +17,8 @@ use super::{Component, StateDir, build, netns};
 pub const BUCKET: &str = "backups";
 /// The Secret that [`S3::spec`] names.
 pub const SECRET: &str = "backup-credentials";
+/// A name that its certificate has beside its address.
+pub const SERVICE: &str = "s3.default.svc";
 
 /// A running server with TLS. Dropping it kills it.
 pub struct S3 {
@@ -40,13 +42,14 @@ impl S3 {
         let (home, endpoint) = (state.join(&name), format!("https://{address}"));
         let folder = home.join("buckets").join(BUCKET);
         std::fs::create_dir_all(&folder)?;
+        std::fs::create_dir_all(home.join("versions"))?;
         let mut ca = CertificateParams::default();
         ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         ca.distinguished_name.push(DnType::CommonName, &name);
         let ca = CertifiedIssuer::self_signed(ca, KeyPair::generate()?)?;
         let own = KeyPair::generate()?;
-        let certificate =
-            CertificateParams::new([address.ip().to_string()])?.signed_by(&own, &ca)?;
+        let names = [address.ip().to_string(), SERVICE.to_owned()];
+        let certificate = CertificateParams::new(names)?.signed_by(&own, &ca)?;
         std::fs::write(home.join("tls.crt"), certificate.pem())?;
         std::fs::write(home.join("tls.key"), own.serialize_pem())?;
         let [key_id, key] = [(); 2].map(|()| format!("{:032x}", rand::random::<u128>()));
@@ -56,7 +59,8 @@ impl S3 {
             .args(["--port", &address.to_string()])
             .args(["--cert".into(), home.join("tls.crt")])
             .args(["--key".into(), home.join("tls.key")])
-            .arg("posix")
+            .args(["posix", "--versioning-dir"])
+            .arg(home.join("versions"))
             .arg(home.join("buckets"));
         let how = Spawn {
             netns: netns.map(str::to_owned),
