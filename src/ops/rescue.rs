@@ -115,6 +115,13 @@ pub(crate) async fn restore(
     .await?;
     if let Some(approved) = &journal.restore {
         step("lift the fence", nodes::unfence(&rescue, approved)).await?;
+        if approved.backup().is_some() {
+            step(
+                "restart the network plugin",
+                nodes::restart_network(&rescue),
+            )
+            .await?;
+        }
     }
     site.state.add_recipients(&[], &site.manifest)?;
     let save = async |client| site.state.refresh(&client, name, site.namespace()).await;

@@ -112,6 +112,38 @@ async fn set_unready(api: &Api<Node>, name: &str) -> Result<(), Wait> {
     Ok(())
 }
 
+/// Restarts the network plugin of the workers. They have missed what happened to Nodes, and one that hears of a new Node before
+/// the end of an old one with the same range of pods deletes its route.
+pub(super) async fn restart_network(rescue: &Rescue<'_>) -> Result<()> {
+    let workers = rescue.survey.machines.iter().filter(|one| one.is_worker);
+    for name in workers.map(|worker| &worker.host.name) {
+        let there = format!("spec.nodeName={name},spec.hostNetwork=true");
+        let restart = async |client: Client| {
+            let (all, there) = (
+                Api::<Pod>::all(client.clone()),
+                ListParams::default().fields(&there),
+            );
+            for pod in all.list_metadata(&there).await? {
+                if pod
+                    .owner_references()
+                    .iter()
+                    .any(|owner| owner.kind == "DaemonSet")
+                {
+                    let api = Api::<Pod>::namespaced(
+                        client.clone(),
+                        &pod.namespace().unwrap_or_default(),
+                    );
+                    api.delete(&pod.name_any(), &DeleteParams::default())
+                        .await?;
+                }
+            }
+            Ok(())
+        };
+        rescue.cluster.wait(name, restart).await?;
+    }
+    Ok(())
+}
+
 /// Removes the taints, so that the machines are of use when they come back.
 pub(super) async fn unfence(rescue: &Rescue<'_>, approved: &Approved) -> Result<()> {
     for row in &approved.plan.machines {
