@@ -70,7 +70,6 @@ use super::{
     validation = rules::machines_outside_ranges(),
     validation = rules::endpoint_outside_ranges(),
     validation = rules::machines_of_service_family(),
-    validation = rules::one_way("endpoint.host", "''"),
     validation = rules::one_way("network.podCIDRs", "[]"),
     validation = rules::one_way("network.serviceCIDRs", "['10.96.0.0/12']"),
     validation = rules::one_way("network.dnsDomain", "'cluster.local'"),
@@ -193,7 +192,7 @@ pub struct ControlPlaneSpec {
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Endpoint {
-    /// IP address or DNS name. Immutable.
+    /// IP address or DNS name. If it changes, clients follow once every machine reaches the cluster there.
     #[schemars(length(min = 1, max = 253))]
     #[x_kube(validation = rules::endpoint_host())]
     pub host: String,
@@ -204,6 +203,9 @@ pub struct Endpoint {
     /// `{}`: the machines share `host`, so that no load balancer is needed. Needs agents, and one layer-2 network.
     #[serde(default, rename = "virtualIP", skip_serializing_if = "Option::is_none")]
     pub virtual_ip: Option<VirtualIp>,
+    /// `{}`: every machine reaches the API through a forwarder of its own, and `host` is only for people. Needs agents on all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node_local: Option<super::NodeLocal>,
 }
 
 /// Address ranges and DNS domain. Immutable.

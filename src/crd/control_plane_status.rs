@@ -69,6 +69,10 @@ pub struct ControlPlaneStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 10))]
     pub components: Vec<ComponentStatus>,
+    /// What a change of the endpoint waits for, or who still uses the previous one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 1024))]
+    pub endpoint_change: Option<String>,
     /// Lease of the operator that writes this status, as `namespace/name`. While nobody renews it, the status is stale.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 320))]
@@ -167,6 +171,12 @@ pub struct PublishedVersions {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
     pub etcd_image_tag: Option<String>,
+    /// The endpoint that clients get. It follows `spec.endpoint` once that is proven to lead to this cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub endpoint: Option<super::PublishedEndpoint>,
+    /// The one before. API servers keep its host in their certificates.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous_endpoint: Option<super::PublishedEndpoint>,
 }
 
 /// A machine of a control plane, or of an EtcdCluster on machines of its own.

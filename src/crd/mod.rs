@@ -42,7 +42,10 @@ pub use free_form::FreeForm;
 pub use kubelet::{KubeletImage, KubeletSource, KubeletUrl, ManualKubelet, NodeKubelet};
 pub use machine_config::*;
 pub use node_pool::*;
-pub use reach::{Download, Installation, Ssh, VirtualIp, VirtualIpStatus};
+pub use reach::{
+    Download, FollowingStatus, Installation, NodeLocal, PublishedEndpoint, Ssh, VirtualIp,
+    VirtualIpStatus,
+};
 pub use rollout::*;
 pub use worker_rollout::*;
 

@@ -265,6 +265,9 @@ pub struct NodePoolStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "super::schema::conditions")]
     pub conditions: Vec<Condition>,
+    /// Set once the endpoint or the keys of its cluster have changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub following: Option<super::FollowingStatus>,
     /// Machines the pool should have.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replicas: Option<i32>,

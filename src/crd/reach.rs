@@ -38,6 +38,11 @@ pub struct Installation {
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Download {
+    /// The release that agents keep installed, such as `2.3.4`. Needs `sha256` unless Seedbed knows it. Default: the program is
+    /// installed once, and never changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 32))]
+    pub version: Option<String>,
     /// URL with the placeholders `{version}`, without a `v`, and `{architecture}`. Default: the official release.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 1024))]
@@ -64,6 +69,44 @@ pub struct VirtualIp {
     #[schemars(length(min = 1, max = 15))]
     #[x_kube(validation = rules::label_value("interface"))]
     pub interface: Option<String>,
+}
+
+/// A forwarder on every machine, at `127.0.0.1:7445`.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
+pub struct NodeLocal {}
+
+/// An endpoint that clients have got.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PublishedEndpoint {
+    /// IP address or DNS name.
+    #[schemars(length(max = 253))]
+    pub host: String,
+    /// Port.
+    #[schemars(range(min = 1, max = 65535))]
+    pub port: i32,
+    /// As in the spec.
+    #[serde(default, rename = "virtualIP", skip_serializing_if = "Option::is_none")]
+    pub virtual_ip: Option<VirtualIp>,
+    /// As in the spec.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node_local: Option<NodeLocal>,
+    /// No machine uses it any more, so its virtual IP and its forwarders have stopped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retired: Option<bool>,
+}
+
+/// How far the workers of a pool have followed a change of their cluster's endpoint or keys.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct FollowingStatus {
+    /// Stands for the endpoint and the keys that this is about.
+    #[schemars(length(max = 64))]
+    pub hash: String,
+    /// The first worker that lacks them, and why. Absent: all have them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 1024))]
+    pub message: Option<String>,
 }
 
 /// Who has the virtual IP.

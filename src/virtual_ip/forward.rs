@@ -1,6 +1,6 @@
-//! Forwards the connections of the shared address, on the port of the API servers.
+//! Forwards connections to API servers.
 //!
-//! The listener has the more specific address, so it wins over this machine's API server. It exists whether or not the machine
+//! The listener of the shared address is on their port. It has the more specific address, so it wins over this machine's API server. It exists whether or not the machine
 //! has that address.
 
 use std::fs;
@@ -26,8 +26,17 @@ const CONNECTIONS: usize = 32_768;
 /// After so long without an answer from the other end's kernel, a connection is closed, and its client makes a new one.
 const SILENCE: Duration = Duration::from_secs(20);
 
-/// Forwards connections for ever.
-pub async fn serve(endpoint: SocketAddr, servers: &Servers) {
+/// Forwards the connections of this machine for ever.
+pub async fn serve_local(endpoint: SocketAddr, servers: &Servers) {
+    let room = Arc::new(Semaphore::new(CONNECTIONS));
+    while let Err(error) = accept(endpoint, servers, &room).await {
+        tracing::warn!(%endpoint, %error, "cannot listen");
+        sleep(PERIOD).await;
+    }
+}
+
+/// Forwards the connections of the shared address for ever.
+pub async fn serve_shared(endpoint: SocketAddr, servers: &Servers) {
     let room = Arc::new(Semaphore::new(CONNECTIONS));
     loop {
         until(|| shares_port() == Some(true)).await;
@@ -88,7 +97,7 @@ async fn accept(endpoint: SocketAddr, servers: &Servers, room: &Arc<Semaphore>) 
 fn listen(endpoint: SocketAddr) -> io::Result<TcpListener> {
     let socket = Socket::new(Domain::for_address(endpoint), Type::STREAM, None)?;
     socket.set_reuse_address(true)?;
-    socket.set_reuse_port(true)?;
+    socket.set_reuse_port(!endpoint.ip().is_loopback())?;
     match endpoint {
         SocketAddr::V4(_) => socket.set_freebind_v4(true)?,
         SocketAddr::V6(_) => socket.set_freebind_v6(true)?,

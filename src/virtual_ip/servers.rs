@@ -1,6 +1,7 @@
 //! Which API servers are ready.
 
 use std::collections::BTreeMap;
+use std::io::{self, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -8,7 +9,8 @@ use std::time::Duration;
 
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
-use tokio::time::sleep;
+use tokio::net::TcpStream;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tower::BoxError;
 
@@ -50,8 +52,16 @@ impl Servers {
         }
     }
 
-    /// Watches these servers, and no others, with the credentials of a `kubeconfig`.
-    pub async fn update(&self, listed: &[SocketAddr], kubeconfig: &str) -> Result<(), BoxError> {
+    /// Watches these servers, and no others, with the credentials of a `kubeconfig`. Returns when it is time to read both again.
+    pub async fn follow(&self, listed: &[SocketAddr], kubeconfig: io::Result<String>) {
+        let updated = async { self.update(listed, &kubeconfig?).await };
+        if let Err(error) = updated.await {
+            tracing::warn!(%error, "cannot use the machine's credentials");
+        }
+        sleep(PERIOD).await;
+    }
+
+    async fn update(&self, listed: &[SocketAddr], kubeconfig: &str) -> Result<(), BoxError> {
         let hash = sha256_hex(kubeconfig);
         let is_known =
             |known: &(String, BTreeMap<_, _>)| known.0 == hash && known.1.keys().eq(listed);
@@ -131,10 +141,14 @@ impl Server {
             let mut was_ready = clock.monotonic();
             while let Some(server) = listed.upgrade() {
                 let client = lock(&server.client).clone();
-                let (readiness, now) = (readyz(&client).await, clock.monotonic());
+                let (readiness, is_off) = tokio::select! {
+                    readiness = readyz(&client) => (readiness, false),
+                    () = is_off(address) => (Readiness::Unreachable("its machine is off".to_owned()), true),
+                };
+                let now = clock.monotonic();
                 if readiness.is_ready() {
                     was_ready = now;
-                } else if now.saturating_sub(was_ready) > LONGEST_UNREADY {
+                } else if is_off || now.saturating_sub(was_ready) > LONGEST_UNREADY {
                     was_ready = now;
                     std::mem::take(&mut *lock(&server.connections)).cancel();
                 }
@@ -147,6 +161,19 @@ impl Server {
             }
         });
         server
+    }
+}
+
+/// Returns if the kernel of a server that is slow to answer gives no answer either. However busy that is, it accepts or refuses a
+/// connection, and the time allows for one lost packet.
+async fn is_off(server: SocketAddr) {
+    loop {
+        sleep(PERIOD).await;
+        match timeout(2 * PERIOD, TcpStream::connect(server)).await {
+            Ok(Err(error)) if error.kind() == ErrorKind::HostUnreachable => return,
+            Err(_) => return,
+            Ok(_) => {}
+        }
     }
 }
 

@@ -12,11 +12,11 @@ use std::time::Duration;
 use seedbed_core::crd::FileReader;
 
 use super::on_host::{FOLDER, OnHost, discard, own};
-use super::{Settings, disk, host, last_line};
+use super::{Settings, disk, host, last_line, rebind, runtime};
 use crate::domain::{is_absolute_path, is_below};
 use crate::machine::host::{HostChange, HostWork};
 use crate::machine::notes::{is_optional_key, note_path};
-use crate::machine::{AGENT_STATE_FOLDER, Refusal, ReportedFile};
+use crate::machine::{AGENT_STATE_FOLDER, Refusal, ReportedFile, programs};
 
 /// Timeout of a command that copies or gives away one file.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -79,8 +79,27 @@ pub(super) fn receive(
 }
 
 impl OnHost {
+    /// Carries out the step that writes the files, with all that follows from them.
+    pub(super) fn write_files(&self, settings: &Settings, goes_back: bool) -> Result<(), String> {
+        let (state, work) = (&settings.state, &self.work);
+        let wanted = work.written.iter().position(|path| path == programs::PATH);
+        let wanted = wanted.filter(|_| work.installs && !goes_back);
+        if let Some(index) = wanted {
+            runtime::install(state, &own(state, &format!("{index}.new")))?;
+        }
+        self.put(state, goes_back)?;
+        if work.rebinds && !goes_back {
+            rebind::rebind(settings)?;
+        }
+        self.restart_services()?;
+        wanted.map_or(Ok(()), |_| runtime::prove())
+    }
+
     /// Puts the new files in place, or the old ones back.
     pub(super) fn put(&self, state: &Path, goes_back: bool) -> Result<(), String> {
+        if goes_back {
+            swap_back(state).map_err(|error| format!("an old file does not come back: {error}"))?;
+        }
         for (index, path) in self.work.paths().enumerate() {
             let at = Path::new(path);
             let [new, old, kept] =
@@ -91,7 +110,7 @@ impl OnHost {
                 false => check_folders(at)
                     .and_then(|()| keep(at, &old, &kept))
                     .and_then(|()| match self.written.get(index) {
-                        Some((note, owner)) => write(at, &new, note.mode, owner),
+                        Some((note, owner)) => write(at, &fs::read(&new)?, note.mode, owner),
                         None => remove(at),
                     }),
             };
@@ -101,7 +120,7 @@ impl OnHost {
     }
 
     /// Has systemd and containerd read their files again.
-    pub(super) fn restart_services(&self) -> Result<(), String> {
+    fn restart_services(&self) -> Result<(), String> {
         let paths = || self.work.paths();
         if paths().any(|path| is_below(path, "/etc/systemd")) {
             host::systemctl(&["daemon-reload"])?;
@@ -121,6 +140,28 @@ impl OnHost {
         }
         Ok(())
     }
+}
+
+/// Replaces or removes a file that the change does not list, because only this machine knows its content. It comes back with the
+/// others.
+pub(super) fn swap(state: &Path, path: &Path, content: Option<&[u8]>, mode: u32) -> Result<(), String> {
+    let name = path.to_string_lossy().replace('/', "%");
+    let [old, kept] = ["old", "kept"].map(|kind| own(state, &format!("{name}.{kind}")));
+    let done = keep(path, &old, &kept).and_then(|()| match content {
+        Some(content) => write(path, content, mode, "+0:+0"),
+        None => remove(path),
+    });
+    done.map_err(|error| format!("{}: {error}", path.display()))
+}
+
+fn swap_back(state: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(state.join(FOLDER)).into_iter().flatten() {
+        let name = entry?.file_name().to_string_lossy().into_owned();
+        if let Some(name) = name.strip_suffix(".kept").filter(|name| name.starts_with('%')) {
+            restore(Path::new(&name.replace('%', "/")), &own(state, &format!("{name}.old")))?;
+        }
+    }
+    Ok(())
 }
 
 /// Refuses a path that leads through a link: whoever made that would choose where the file goes. Links in the root folder,
@@ -171,10 +212,10 @@ fn keep(path: &Path, old: &Path, kept: &Path) -> io::Result<()> {
 }
 
 /// Replaces the file by a rename, so that a link at its path is replaced and not followed.
-fn write(path: &Path, new: &Path, mode: u32, owner: &str) -> io::Result<()> {
+fn write(path: &Path, content: &[u8], mode: u32, owner: &str) -> io::Result<()> {
     let [_, staged, _] = disk::with_ours(&disk::place(path).to_string_lossy());
     staged.parent().map_or(Ok(()), fs::create_dir_all)?;
-    disk::stage(path, 0o600, &fs::read(new)?)?;
+    disk::stage(path, 0o600, content)?;
     if let Err(error) = run(&["chown", "-h", "--", owner], &[&staged]) {
         return disk::discard(path).and(Err(error));
     }

@@ -15,7 +15,7 @@ use crate::domain::sha256_hex;
 use crate::machine::host::{REBOOT_STEP, WRITE_HOST_FILES};
 use crate::machine::notes::{BEFORE_COMMANDS, COMMANDS, Confirmation, FIRST_BOOT_SUMS, note_path};
 use crate::machine::{
-    Change, KUBELET_FILES, KubeletChange, MachinePod, Overwrites, Overwritten, ReportedFile,
+    BOOTSTRAP_KUBECONFIG,     Change, KUBELET_FILES, KubeletChange, MachinePod, Overwrites, Overwritten, ReportedFile,
     RestartProgress, RestartStep, main_image, needed_steps,
 };
 use crate::versions::etcd_minor;
@@ -288,6 +288,9 @@ impl Journal {
             if host.seen.contains(path) {
                 self.files.extend(found(Path::new(path))?);
             }
+        }
+        if let Some(file) = found(Path::new(BOOTSTRAP_KUBECONFIG))?.filter(|_| host.work.rebinds) {
+            self.wrote(&file);
         }
         let notes = host.written.iter().map(|(note, _)| note.clone());
         self.notes.extend(notes);

@@ -7,12 +7,13 @@
 //! program does that on the host (`host`). Only that process runs commands, fetches a kubelet (`program`, `image`), ends
 //! static pods (`static_pods`) and notices a kubelet that does not start (`crash_loop`). `update` replaces the agent itself.
 //!
-//! That process also writes the files that may be anywhere (`host_files`), and reboots (`reboot`). `rejoin` starts a new etcd
+//! That process also writes the files that may be anywhere (`host_files`), upgrades containerd (`runtime`), points a
+//! kubelet at another endpoint (`rebind`), and reboots (`reboot`). `rejoin` starts a new etcd
 //! member on an old disk, `restore` founds etcd anew, `backups` keeps encrypted backups, `last_line` says why something has
 //! ended, and `virtual_ip` starts the process for a shared address.
 //!
 //! Apart from backups, the agent never reveals the content of a file and writes only files of the machine config. It connects to
-//! nothing but the static pods of its machine. A new verb gets its route in `server`, a file of its own, and its type in `machine`, which the
+//! nothing but the static pods of its machine, and a new endpoint of its cluster (`reach`). A new verb gets its route in `server`, a file of its own, and its type in `machine`, which the
 //! operator shares. The operator also uses this crate's [`clock`] and HTTP server ([`listen`]).
 #![cfg_attr(
     test,
@@ -50,11 +51,14 @@ cfg_select! {
         mod on_host;
         mod pause;
         mod program;
+        mod reach;
+        mod rebind;
         mod reboot;
         mod rejoin;
         mod report;
         mod restart;
         mod restore;
+        mod runtime;
         mod server;
         mod static_pods;
         mod steps;

@@ -48,12 +48,7 @@ pub(super) fn fetch(
 ) -> Result<(), String> {
     check_arguments(version)?;
     let source = source()?;
-    let architecture = match ARCH {
-        "x86_64" => "amd64",
-        "powerpc64" => "ppc64le",
-        "aarch64" => "arm64",
-        other => other,
-    };
+    let architecture = architecture();
     let address = source.address(version, architecture).unwrap_or_default();
     check_way_back()?;
     check_room()?;
@@ -63,7 +58,7 @@ pub(super) fn fetch(
             read.and_then(|()| check_fetched(version))
         }
         KubeletSource::Url { sha256, .. } => {
-            of_server(&address, pinned(sha256, architecture)?, version)
+            of_server(&address, pinned("spec.kubelet.source.url", sha256, architecture)?, version)
         }
         KubeletSource::Manual => Err("somebody else installs this machine's kubelet".to_owned()),
     };
@@ -75,9 +70,20 @@ pub(super) fn fetch(
     fetched
 }
 
-/// The checksum in the spec for this machine, by Go's name of its `architecture` or that of `uname -m`. `None`: the spec has
+/// Go's name for that of this machine.
+pub(super) fn architecture() -> &'static str {
+    match ARCH {
+        "x86_64" => "amd64",
+        "powerpc64" => "ppc64le",
+        "aarch64" => "arm64",
+        other => other,
+    }
+}
+
+/// The checksum in this `field` of the spec for this machine, by Go's name of its `architecture` or that of `uname -m`. `None`: the spec has
 /// none at all.
-fn pinned<'a>(
+pub(super) fn pinned<'a>(
+    field: &str,
     sha256: &'a BTreeMap<String, String>,
     architecture: &str,
 ) -> Result<Option<&'a String>, String> {
@@ -85,7 +91,7 @@ fn pinned<'a>(
         None if !sha256.is_empty() => {
             let given: Vec<String> = sha256.keys().map(|key| show(key)).collect();
             Err(format!(
-                "spec.kubelet.source.url.sha256 has only {}; add {architecture}",
+                "{field}.sha256 has only {}; add {architecture}",
                 given.join(", ")
             ))
         }
@@ -190,7 +196,7 @@ pub(super) fn curl(url: &str) -> Command {
 }
 
 /// Passes the content of a URL to `take`.
-fn download(url: &str, take: impl FnOnce(&mut dyn Read) -> io::Result<()>) -> Result<(), String> {
+pub(super) fn download(url: &str, take: impl FnOnce(&mut dyn Read) -> io::Result<()>) -> Result<(), String> {
     let mut curl = curl(url)
         .spawn()
         .map_err(|error| format!("curl cannot be started: {error}"))?;
@@ -364,7 +370,7 @@ mod tests {
             let given = keys
                 .iter()
                 .map(|key| ((*key).to_owned(), format!("of {key}")));
-            pinned(&given.collect(), "ours").map(Option::<&String>::cloned)
+            pinned("spec.kubelet.source.url", &given.collect(), "ours").map(Option::<&String>::cloned)
         };
         assert_eq!(found(&[]), Ok(None));
         assert_eq!(found(&["other", "ours"]), Ok(Some("of ours".to_owned())));

@@ -30,7 +30,7 @@ use crate::machine::host::{HostChange, HostReport};
 use crate::machine::restore::ROUTE as RESTORE;
 use crate::machine::{AGENT_FOLDER, AGENT_STATE_FOLDER, Change, MIN_FREE_SPACE, MachineReport};
 use crate::report::TooManyFiles;
-use crate::{changes, disk, gates, host, listen, pause, reboot, rejoin, report, restart, restore, tls, update};
+use crate::{changes, disk, gates, host, listen, pause, reach, reboot, rejoin, report, restart, restore, runtime, tls, update};
 
 /// Pause before a change that the file system has stopped is tried again.
 pub(crate) const RETRY: Duration = Duration::from_secs(10);
@@ -272,19 +272,31 @@ struct Report {
     host: HostReport,
 }
 
-/// With the query `boot`, also says when the machine has booted, for which it has to ask the host.
+/// With the query `boot`, also says when the machine has booted, for which it has to ask the host. With `reach=HOST:PORT`,
+/// tries that endpoint.
 async fn get_report(
     State(agent): State<Arc<Agent>>,
     RawQuery(query): RawQuery,
 ) -> Result<impl IntoResponse, (StatusCode, String)> {
-    let uptime = agent.clock.monotonic();
-    let seen = agent.work(move |settings| {
+    let (uptime, query) = (agent.clock.monotonic(), query.unwrap_or_default());
+    let asks_boot = query.split('&').any(|part| part == "boot");
+    let mut trials = query.split('&').filter_map(|part| part.strip_prefix("reach="));
+    let mut next = || {
+        let (at, settings) = (trials.next(), &agent.settings);
+        async move { Some(reach::reach(settings, at?).await) }
+    };
+    let (first, second) = tokio::join!(next(), next());
+    let seen = Arc::clone(&agent).work(move |settings| {
         let probe = restart::api_server(settings, uptime);
         let report = scan(settings)?;
         let is_busy = report.restart.iter().any(|last| last.step.is_some());
-        let asked = query.filter(|query| query == "boot");
-        let host = asked.map(|_| reboot::report(settings, is_busy, Clock::system().now()));
-        let host = HostReport { api_server_version: report::api_server_version(), ..host.unwrap_or_default() };
+        let host = asks_boot.then(|| reboot::report(settings, is_busy, Clock::system().now()));
+        let host = HostReport {
+            api_server_version: report::api_server_version(),
+            reach: first.max(second),
+            packaged: runtime::packaged(&settings.state),
+            ..host.unwrap_or_default()
+        };
         Ok::<_, TooManyFiles>((report, host, probe))
     });
     let (mut report, host, probe) = seen.await.map_err(|error| refused(&error))?;

@@ -160,10 +160,7 @@ fn carry_out(settings: &Settings, step: &RestartStep) -> Result<(), String> {
         (RestartStep::Fetch(version), _) => program::fetch(*version, host::ctr),
         (RestartStep::Installed(version), _) => program::check_installed(*version),
         (RestartStep::Kubelet { ends_pods }, _) => host::restart(*ends_pods, end_pods),
-        (_, Some(host)) if *step == WRITE_HOST_FILES => {
-            host.put(&settings.state, goes_back)?;
-            host.restart_services()
-        }
+        (_, Some(host)) if *step == WRITE_HOST_FILES => host.write_files(settings, goes_back),
         (_, Some(_)) if *step == REBOOT_STEP => reboot::reboot(settings),
         (RestartStep::Restart(MachinePod::Etcd), Some(host)) if host.ends_etcd => {
             static_pods::end_etcd()

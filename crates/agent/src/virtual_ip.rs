@@ -1,4 +1,4 @@
-//! Has systemd run `seedbed virtual-ip` from a copy of this program, on machines that share an address.
+//! Has systemd run `seedbed virtual-ip` from a copy of this program, on machines that share an address or have a forwarder.
 //!
 //! That process locks its program while it runs, and ends when the copy is replaced or its settings are gone.
 
@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use super::journal::Journal;
 use super::{Agent, Settings, disk, host};
 use crate::domain::shell_word;
-use crate::machine::virtual_ip::SETTINGS;
+use crate::machine::virtual_ip::{FORWARDER, SETTINGS};
 
 /// Names in the agent's state folder: of the copy, and of what systemd has said to the last start.
 const PROGRAM: &str = "virtual-ip";
@@ -28,7 +28,8 @@ impl Agent {
         // A new agent on trial has no port of its own.
         while self.settings.listen.port() != 0 {
             let copy = self.settings.state.join(PROGRAM);
-            if Path::new(SETTINGS).exists() && !(is_copied && runs(&copy)) {
+            let has_work = [SETTINGS, FORWARDER].iter().any(|path| Path::new(path).exists());
+            if has_work && !(is_copied && runs(&copy)) {
                 let start = move |settings: &Settings| start(settings, is_copied);
                 match Arc::clone(&self).work(start).await {
                     Ok(()) => is_copied = true,

@@ -221,6 +221,10 @@ reasons! {
     Restoring
     /// An EtcdRestore cannot go on until you act. The message says how.
     RestoreHeld
+    /// Clients are moving to another endpoint. The message says what that waits for.
+    EndpointChanging
+    /// `spec.endpoint` does not lead to this cluster, or not for every Node. Clients keep the one before.
+    EndpointUnreachable
 }
 
 impl Reason {

@@ -16,7 +16,7 @@ pub fn endpoint_host() -> Rule {
 pub fn endpoint_required() -> Rule {
     rule(
         "self.machines.size() <= 1 || has(self.endpoint)",
-        "endpoint is required with more than one machine; give the load balancer, virtual IP or DNS name in front of them",
+        "endpoint is required with more than one machine; give the load balancer, virtual IP or DNS name in front of them, or {host: FIRST_ADDRESS, nodeLocal: {}}",
     )
 }
 

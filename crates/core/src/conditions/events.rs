@@ -110,6 +110,8 @@ events! {
     /// The machines run the cluster of a deleted object with the same name, and the operator has restored its keys and
     /// membership record.
     TakenBack = Normal "Restoring" on "ControlPlane, EtcdCluster"
+    /// Clients get another endpoint. The note names the Nodes that cannot follow, because they have no agent.
+    EndpointChanged = Normal "Publishing" on "ControlPlane"
 }
 
 /// Types of conditions that get an event when they flip.

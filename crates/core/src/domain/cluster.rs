@@ -8,10 +8,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use serde::de::DeserializeOwned;
 
 use super::machine::{Component, HostPort, Kubelet, Machine, UserFile};
 use super::{Agent, Cidr, Etcd, KubeVersion, KubeletSource, NodeName, Patch};
 use crate::crd::{KeyAlgorithm, MachineConfigFormat};
+use crate::machine::binding::{self, Binding};
 
 /// A resolved control plane.
 #[derive(Clone, Debug)]
@@ -100,6 +102,21 @@ impl ControlPlane {
         self.endpoint
             .clone()
             .or_else(|| self.machines.first().map(Machine::api_endpoint))
+    }
+
+    /// Where kubelets, kube-proxy and an operator in this cluster reach the API.
+    #[doc(hidden)]
+    pub fn node_endpoint(&self) -> Option<HostPort> {
+        let binding = self.derived::<Binding>(binding::PATH);
+        binding
+            .map(|it| it.server())
+            .or_else(|| self.public_endpoint())
+    }
+
+    /// What a derived file says, if its machines have it.
+    pub(crate) fn derived<T: DeserializeOwned>(&self, path: &str) -> Option<T> {
+        let file = self.files.iter().find(|file| file.path == path)?;
+        serde_json::from_slice(&file.content).ok()
     }
 
     /// Whether one of kubeadm's feature gates is off. All gates that change a file or an object are on by default.

@@ -149,7 +149,13 @@ impl UserFile {
     /// Path of the script of `machineConfig.installation`. The first boot runs it, and no machine has it as a file.
     pub(crate) const INSTALLATION: &str = "/etc/seedbed/first-boot/install.sh";
     /// Paths of files that follow from other fields of the spec. They travel with the user's files.
-    pub(crate) const DERIVED: [&str; 2] = [Self::INSTALLATION, "/etc/seedbed/virtual-ip.json"];
+    pub(crate) const DERIVED: [&str; 5] = [
+        Self::INSTALLATION,
+        "/etc/seedbed/virtual-ip.json",
+        "/etc/seedbed/forwarder.json",
+        "/etc/seedbed/kubelet-binding.json",
+        "/etc/seedbed/programs.json",
+    ];
 
     pub(crate) fn derived(path: &str, content: String) -> Self {
         Self {
@@ -158,6 +164,11 @@ impl UserFile {
             owner: "root:root".to_owned(),
             content: content.into_bytes().into(),
         }
+    }
+
+    pub(crate) fn derived_json(path: &str, content: &impl serde::Serialize) -> Self {
+        let text = serde_json::to_string(content).expect("all keys are texts");
+        Self::derived(path, text)
     }
 
     /// Whether it follows from another field than `machineConfig.files`.

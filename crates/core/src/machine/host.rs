@@ -9,11 +9,12 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::deviation::is_same;
-use super::notes::{COMMANDS, host_file, unedited};
+use super::notes::{COMMANDS, host_file, note_path, unedited};
+use super::programs::{self, Program};
 use super::steps::steps_with_readers;
 use super::{
     Account, Change, DeviationKind, FileContent, Impact, KUBELET_FILES, KubeletChange, MachinePod,
-    MachineReport, MachineSpec, ReportedFile, RestartStep, Wanted, json,
+    MachineReport, MachineSpec, ReportedFile, RestartStep, Wanted, binding, json,
 };
 use crate::crd::{FileReader, RolloutReboot};
 use crate::domain::KubeVersion;
@@ -21,6 +22,9 @@ use crate::domain::KubeVersion;
 /// Deviations without a file, which say that a reboot is due, and that the agent knows no host changes.
 const REBOOT: &str = "/etc/seedbed/notes/reboot";
 const EARLIER_AGENT: &str = "/etc/seedbed/notes/earlier-agent";
+/// Others of that kind: for each [`Reach`], and for each program that a package owns.
+const REACH: &str = "/etc/seedbed/notes/reach";
+const PACKAGED: &str = "/etc/seedbed/notes/packaged";
 
 /// The step that writes the host files and restarts their services. No other step writes nothing.
 pub const WRITE_HOST_FILES: RestartStep = RestartStep::Write(Vec::new());
@@ -29,7 +33,7 @@ pub const WRITE_HOST_FILES: RestartStep = RestartStep::Write(Vec::new());
 pub const REBOOT_STEP: RestartStep = RestartStep::Pause;
 
 /// The field `host` of a report. Agents of earlier releases have none.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct HostReport {
     /// When the machine booted, by its own clock. `None`: nobody has asked, or systemd has yet to answer.
@@ -40,6 +44,39 @@ pub struct HostReport {
     /// Release in the manifest of its API server, whether or not that runs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub api_server_version: Option<KubeVersion>,
+    /// The worst of what it has found at the addresses in the query `reach`. `None`: nobody has asked.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reach: Option<Reach>,
+    /// The programs that its last upgrade has left alone.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub packaged: BTreeSet<Program>,
+}
+
+/// What a machine finds at an address.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Reach {
+    /// An API server of its cluster, with that host in its certificate.
+    Reached,
+    /// Nothing that accepts a connection.
+    Silent,
+    /// Something else.
+    Foreign,
+}
+
+impl Reach {
+    /// What is wrong, for people.
+    pub fn fault(self) -> Option<&'static str> {
+        match self {
+            Self::Reached => None,
+            Self::Silent => Some("gets no connection"),
+            Self::Foreign => Some("finds no certificate of this cluster"),
+        }
+    }
+
+    fn mark(self) -> String {
+        format!("{REACH}/{self:?}")
+    }
 }
 
 /// The release in the tag of an API server's image.
@@ -58,6 +95,12 @@ pub struct HostWork {
     /// What restarts for them.
     pub readers: BTreeSet<FileReader>,
     pub reboots: bool,
+    /// The agent acts on a new [`binding`], and on new [`programs`]. One of an earlier release would only write the files, and
+    /// refuses these fields.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub rebinds: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub installs: bool,
 }
 
 /// The new version of a host file.
@@ -208,7 +251,7 @@ impl HostReport {
 /// Whether a machine has to reboot. One whose agent cannot tell when it booted has to, which then says why it does not.
 fn is_reboot_due(
     reboot: &RolloutReboot,
-    host: Option<HostReport>,
+    host: Option<&HostReport>,
     clock: Option<Timestamp>,
     now: Timestamp,
 ) -> bool {
@@ -237,9 +280,15 @@ impl Wanted {
         reboot: Option<&RolloutReboot>,
         now: Timestamp,
     ) {
-        let mark = |path| unedited(path, DeviationKind::Missing, Impact::Nothing);
+        let mark = |path: &str| unedited(path, DeviationKind::Missing, Impact::Nothing);
+        let host = host.as_ref();
         match host {
-            Some(_) => account.deviations.extend(self.unconfirmed(report)),
+            Some(host) => {
+                account.deviations.extend(self.unconfirmed(report));
+                let packaged = host.packaged.iter().copied().map(packaged_mark);
+                let marks = packaged.chain(host.reach.map(Reach::mark));
+                account.deviations.extend(marks.map(|path| mark(&path)));
+            }
             None => account.deviations.push(mark(EARLIER_AGENT)),
         }
         if reboot.is_some_and(|reboot| is_reboot_due(reboot, host, report.clock, now)) {
@@ -248,10 +297,34 @@ impl Wanted {
     }
 }
 
+fn packaged_mark(program: Program) -> String {
+    format!("{PACKAGED}/{}", program.field())
+}
+
 #[doc(hidden)]
 impl Account {
     fn has_mark(&self, path: &str) -> bool {
         self.deviations.iter().any(|file| file.path == path)
+    }
+
+    /// What its agent has found at an endpoint on trial. `None`: it has not tried.
+    pub fn reach(&self) -> Option<Reach> {
+        let mut all = [Reach::Reached, Reach::Silent, Reach::Foreign].into_iter();
+        all.find(|reach| self.has_mark(&reach.mark()))
+    }
+
+    /// Whether the machine has reloaded everything, and its kubelet has restarted for the present binding.
+    pub fn has_followed(&self) -> bool {
+        let is_bound = !self.has_mark(&note_path(binding::PATH)) && !self.has_mark(binding::PATH);
+        is_bound && self.lacking.is_empty() && self.has_reloaded() && !self.is_restarting()
+    }
+
+    /// Names the programs that an upgrade has left alone.
+    pub fn packaged(&self) -> Option<String> {
+        let owned = Program::ALL.into_iter();
+        let owned = owned.filter(|program| self.has_mark(&packaged_mark(*program)));
+        let names = owned.map(Program::field).collect::<Vec<_>>().join(", ");
+        (!names.is_empty()).then(|| format!("left alone, because Seedbed has not installed it: {names}; upgrade it with its package"))
     }
 
     /// Notes that a reboot is due.
@@ -278,8 +351,11 @@ impl Account {
             let paths = files.filter_map(|file| host_file(&file.path));
             paths.map(str::to_owned).collect()
         };
+        let written: Vec<String> = paths(DeviationKind::Changed);
         HostWork {
-            written: paths(DeviationKind::Changed),
+            rebinds: written.iter().any(|path| path == binding::PATH),
+            installs: written.iter().any(|path| path == programs::PATH),
+            written,
             removed: paths(DeviationKind::Foreign),
             readers: BTreeSet::new(),
             reboots: self.has_mark(REBOOT),

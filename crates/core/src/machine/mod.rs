@@ -13,6 +13,8 @@ mod account;
 pub mod adopted;
 #[doc(hidden)]
 pub mod backups;
+#[doc(hidden)]
+pub mod binding;
 mod change;
 mod content;
 mod deviation;
@@ -27,6 +29,8 @@ mod kubelet;
 pub mod notes;
 mod overwrites;
 mod pod;
+#[doc(hidden)]
+pub mod programs;
 #[doc(hidden)]
 pub mod proxy;
 mod readers;

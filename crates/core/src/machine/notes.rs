@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::deviation::{is_manifest, is_same, is_seen};
 use super::report::is_note;
+use super::virtual_ip::FORWARDER;
 use super::{
     Account, BOOT_REVISION, Deviation, DeviationKind, Impact, MachinePod, MachineReport,
     MachineSpec, NodeFile, ReportedFile, Wanted, WantedFile, seen_folders,
@@ -31,8 +32,9 @@ pub const COMMANDS: &str = "/etc/seedbed/notes/commands";
 pub const FIRST_BOOT_SUMS: &str = "/etc/seedbed/.seedbed-sums";
 
 /// Ends of the paths of keys and other files that only some settings put on a control-plane machine.
-const OPTIONAL_KEYS: [&str; 5] = [
+const OPTIONAL_KEYS: [&str; 6] = [
     super::virtual_ip::SETTINGS,
+    FORWARDER,
     "/ca.key",
     "/front-proxy-ca.key",
     "/etc/kubernetes/admin.conf",
@@ -197,11 +199,13 @@ impl Wanted {
         let removed = unwanted.filter_map(move |file| match host_file(&file.path) {
             // Seedbed may render it by now.
             Some(path) => (is_absolute_path(path) && self.file(path).is_none()).then_some(path),
-            None => certificates_dir
-                .filter(|folder| is_optional_key(&file.path, folder))
-                .filter(|_| !report.edited.contains(&file.path))
-                .filter(|_| report.file(&note_path(&file.path)).is_none())
-                .map(|_| file.path.as_str()),
+            None => {
+                let is_key = certificates_dir.is_some_and(|at| is_optional_key(&file.path, at));
+                let is_ours = (is_key || file.path == FORWARDER)
+                    && !report.edited.contains(&file.path)
+                    && report.file(&note_path(&file.path)).is_none();
+                is_ours.then_some(file.path.as_str())
+            }
         });
         removed.scan(0, |bytes, path| {
             *bytes += path.len();

@@ -143,6 +143,7 @@ fn other(path: &str, pods: Pods) -> Option<Impact> {
         | "/etc/seedbed/agent/tls.key"
         | KUBELET_SOURCE
         | virtual_ip::SETTINGS
+        | virtual_ip::FORWARDER
         | AGENT_MANIFEST => Impact::Reload,
         // A running kubelet rotates a certificate of its own, and needs no restart for one that is embedded here.
         KUBELET_KUBECONFIG => Impact::Reload,

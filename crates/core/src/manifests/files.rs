@@ -166,8 +166,8 @@ impl Renderer<'_> {
                 }
                 Place::Component(name) => self.component(files, name, &local, spec, pair)?,
                 Place::Kubelet { is_local } => {
-                    let server = if is_local { &local } else { endpoint };
-                    self.kubelet_client(files, server, spec, pair)?
+                    let shared = self.control_plane.node_endpoint().filter(|_| !is_local);
+                    self.kubelet_client(files, shared.as_ref().unwrap_or(&local), spec, pair)?
                 }
                 Place::Agent => files.extend(self.agent(pair)?),
             }

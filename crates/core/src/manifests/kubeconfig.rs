@@ -62,7 +62,22 @@ pub fn client_kubeconfig(
 
 /// A kubeconfig with a client certificate.
 pub fn kubeconfig(parts: &Kubeconfig<'_>) -> Result<String, ManifestError> {
-    let cluster = ClusterEntry::new(parts.cluster, parts.server, parts.ca);
+    kubeconfig_with(parts, &[])
+}
+
+/// The same with a further context for each of the `others`: a name, and the URL of an API server.
+#[doc(hidden)]
+pub fn kubeconfig_with(
+    parts: &Kubeconfig<'_>,
+    others: &[(String, String)],
+) -> Result<String, ManifestError> {
+    let others = others
+        .iter()
+        .map(|(name, url)| (name.as_str(), url.as_str()));
+    let servers = [(parts.cluster, parts.server)].into_iter().chain(others);
+    let cluster = servers
+        .map(|(name, url)| ClusterEntry::new(name, url, parts.ca))
+        .collect();
     match parts.client {
         KubeconfigClient::Embedded(pair) => {
             let key = STANDARD.encode(pair.key_pem.as_bytes());
@@ -94,25 +109,30 @@ pub fn bootstrap_kubeconfig(
     let cluster = ClusterEntry::new("kubernetes", server, KubeconfigCa::Embedded(ca_pem));
     let token = token.reveal();
     let user = User::Token { token: &token };
-    with_user(cluster, "tls-bootstrap-token-user", user)
+    with_user(vec![cluster], "tls-bootstrap-token-user", user)
 }
 
+/// The first cluster is the current one.
 fn with_user(
-    cluster: ClusterEntry<'_>,
+    clusters: Vec<ClusterEntry<'_>>,
     name: &str,
     user: User<'_>,
 ) -> Result<String, ManifestError> {
-    let context = format!("{name}@{}", cluster.name);
-    let document = Document {
-        api_version: "v1",
-        contexts: Some([ContextEntry {
+    let context = format!("{name}@{}", clusters[0].name);
+    let contexts = clusters
+        .iter()
+        .enumerate()
+        .map(|(index, cluster)| ContextEntry {
             context: Context {
                 cluster: cluster.name,
                 user: name,
             },
-            name: &context,
-        }]),
-        clusters: [cluster],
+            name: if index == 0 { &context } else { cluster.name },
+        });
+    let document = Document {
+        api_version: "v1",
+        contexts: Some(contexts.collect()),
+        clusters,
         current_context: &context,
         kind: "Config",
         users: Some([UserEntry { name, user }]),
@@ -124,7 +144,7 @@ fn with_user(
 pub fn cluster_info(server: &str, ca_pem: &str) -> Result<String, ManifestError> {
     let document = Document {
         api_version: "v1",
-        clusters: [ClusterEntry::new(
+        clusters: vec![ClusterEntry::new(
             "",
             server,
             KubeconfigCa::Embedded(ca_pem),
@@ -142,8 +162,8 @@ pub fn cluster_info(server: &str, ca_pem: &str) -> Result<String, ManifestError>
 struct Document<'a> {
     #[serde(rename = "apiVersion")]
     api_version: &'static str,
-    clusters: [ClusterEntry<'a>; 1],
-    contexts: Option<[ContextEntry<'a>; 1]>,
+    clusters: Vec<ClusterEntry<'a>>,
+    contexts: Option<Vec<ContextEntry<'a>>>,
     #[serde(rename = "current-context")]
     current_context: &'a str,
     kind: &'static str,

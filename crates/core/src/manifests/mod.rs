@@ -56,6 +56,8 @@ pub use forbidden::{ForbiddenArg, forbidden_arg, forbidden_env, rival_args, stat
 pub(crate) use known_flags::{
     flag_check, flag_faults, gate_faults, in_every_release, kubeadm_gate_fault,
 };
+#[doc(hidden)]
+pub use kubeconfig::kubeconfig_with;
 pub use kubeconfig::{
     Kubeconfig, KubeconfigCa, KubeconfigClient, bootstrap_kubeconfig, client_kubeconfig,
     cluster_info, kubeconfig,

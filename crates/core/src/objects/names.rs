@@ -128,6 +128,12 @@ pub const ANNOTATION_BACKUP_REQUESTED: &str = "seedbed.dev/backup-requested";
 pub const ANNOTATION_UPGRADING_TO: &str = "seedbed.dev/upgrading-to";
 /// Annotation with a minor release, such as `v1.37`, whose upgrade does not wait for a backup.
 pub const ANNOTATION_SKIP_BACKUP: &str = "seedbed.dev/skip-backup";
+/// Annotation with a minor release, such as `v1.37`, whose upgrade goes on with a containerd that does not support it.
+#[doc(hidden)]
+pub const ANNOTATION_SKIP_RUNTIME_CHECK: &str = "seedbed.dev/skip-runtime-check";
+/// Annotation with a host and a port: clients move to this endpoint without a proof.
+#[doc(hidden)]
+pub const ANNOTATION_ACCEPT_ENDPOINT: &str = "seedbed.dev/accept-endpoint";
 /// Annotation on an EtcdCluster: gives up this revision of etcd's store, because older disks were restored on purpose.
 pub const ANNOTATION_ACCEPT_ROLLBACK: &str = "seedbed.dev/accept-rollback";
 /// Annotation on an EtcdCluster: accepts the ID that etcd has since a snapshot was restored on purpose.

@@ -12,7 +12,9 @@ use crate::domain::{
 };
 use crate::machine::Wanted;
 use crate::machine_config::MachineConfig;
-use crate::manifests::{KubeconfigCa, KubeconfigClient, ManifestError, client_kubeconfig};
+use crate::manifests::{
+    Kubeconfig, KubeconfigCa, KubeconfigClient, ManifestError, kubeconfig_with,
+};
 use crate::objects::names;
 use crate::pki::inventory::cluster_admin;
 use crate::pki::secret_names::{self, PkiSecret, VALUE};
@@ -213,9 +215,24 @@ pub fn kubeconfig_data(
     let Some(server) = control_plane.public_endpoint() else {
         return Ok(None);
     };
-    let (admin, ca) = (cluster_admin(), KubeconfigCa::Embedded(ca_pem));
-    let client = KubeconfigClient::Embedded(client);
-    let text = client_kubeconfig(control_plane, &server, ca, &admin, client)?;
+    let name = &control_plane.cluster_name;
+    // With node-local forwarding, nothing gives people another server when that of the endpoint is down.
+    let is_node_local = control_plane.node_endpoint().as_ref() != Some(&server);
+    let machines = control_plane.machines.iter().filter(|_| is_node_local);
+    let others = machines.map(|it| {
+        (
+            format!("{name}-{}", it.name),
+            format!("https://{}", it.api_endpoint()),
+        )
+    });
+    let parts = Kubeconfig {
+        cluster: name,
+        server: &format!("https://{server}"),
+        ca: KubeconfigCa::Embedded(ca_pem),
+        user: &cluster_admin().subject.common_name,
+        client: KubeconfigClient::Embedded(client),
+    };
+    let text = kubeconfig_with(&parts, &others.collect::<Vec<_>>())?;
     Ok(Some(data([(VALUE, text.as_bytes())])))
 }
 

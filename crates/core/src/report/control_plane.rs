@@ -369,7 +369,8 @@ fn stalled(view: &View, mut summary: Summary) -> Summary {
         Some("True") => ", API available",
         Some(_) => ", API unavailable",
     };
-    if is_stalled_outside_rollout(conditions) {
+    let has_spec = true_reason(conditions, STALLED) == Some(Reason::EndpointUnreachable);
+    if is_stalled_outside_rollout(conditions) && !has_spec {
         summary.next = "repairs and renewals go on with the last spec that was accepted".to_owned();
     }
     if let Some(look_after) = view.look_after() {
@@ -431,6 +432,10 @@ fn changing(view: &View) -> Summary {
             says("rolling out a change", REIMAGING, &plan)
         }
         (Some(Reason::RollingOut), _) => in_place(),
+        (Some(Reason::EndpointChanging), _) => {
+            let next = "clients move once every machine reaches the cluster there";
+            says("changing its endpoint", next, "none")
+        }
         (_, Some((machine, request))) => match request.as_deref().and_then(RolloutWindow::parse) {
             Some(window) => {
                 let is = match window.is_for_kubelet {

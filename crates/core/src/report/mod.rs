@@ -144,6 +144,7 @@ fn under_way(reason: Reason) -> Phase {
         | Reason::StepHeld
         | Reason::RollingOut
         | Reason::Restoring
+        | Reason::EndpointChanging
         | Reason::AwaitingWindow => Phase::Changing,
         Reason::Draining => Phase::Draining,
         Reason::WorkloadPending | Reason::AddonFailed => Phase::Completing,
@@ -178,6 +179,7 @@ fn under_way(reason: Reason) -> Phase {
         | Reason::AwaitingApproval
         | Reason::RolloutHeld
         | Reason::RestoreHeld
+        | Reason::EndpointUnreachable
         | Reason::RolloutFailed
         | Reason::Outdated
         | Reason::RollbackFailed
@@ -316,6 +318,11 @@ fn stalled(conditions: &[Condition]) -> Summary {
             is,
             "nothing until the record of its etcd is in order",
             "restore what is named below",
+        ),
+        Some(Reason::EndpointUnreachable) => says(
+            "stalled by its new endpoint",
+            "clients keep the endpoint that they have",
+            "correct spec.endpoint or what is behind it, see below",
         ),
         Some(Reason::AwaitingApproval) => says(
             "waiting for approval",

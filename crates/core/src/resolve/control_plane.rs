@@ -5,6 +5,8 @@
 
 mod arguments;
 mod components;
+#[doc(hidden)]
+pub mod endpoint;
 mod etcd;
 mod feature_gates;
 #[doc(hidden)]
@@ -119,7 +121,7 @@ fn resolve_for(
         None => repeats::may_repeat(arg),
     });
     if let Some(control_plane) = &mut resolved {
-        virtual_ip::complete(&mut checker, &object.spec, control_plane);
+        endpoint::complete(&mut checker, object, control_plane);
         let config = object.spec.machine_config.as_ref();
         let source = control_plane.kubelet_source.as_ref();
         let script = fields::installation(&mut checker, config, source, control_plane.version);

@@ -13,6 +13,8 @@ pub use workers::is_control_plane;
 
 use crate::crd::{self, Check};
 use crate::domain::{self, ControlPlane, Problem, show};
+use crate::machine::binding;
+use crate::machine::virtual_ip::FORWARDER;
 use crate::manifests::{ArgOwner, parse_go_bool, repeats, unpatched_faults, worker_clash};
 use crate::objects::names;
 use crate::resolve::fields::{Checker, ContentRef, ReferencedData, content_references};
@@ -124,7 +126,8 @@ fn node_pool(
     cluster.kubelet_source = source.filter(|_| agent.is_some());
     cluster.agent = agent;
     cluster.user_data_format = config.format;
-    cluster.files = config.files;
+    follow_endpoint(checker, &mut cluster);
+    cluster.files.extend(config.files);
     cluster.files.extend(installation);
     cluster.pre_commands = config.pre_commands;
     cluster.post_commands = config.post_commands;
@@ -141,6 +144,17 @@ fn node_pool(
         max_unavailable,
         server_tls_bootstrap,
     })
+}
+
+/// Keeps those files of the control plane that workers have, too.
+fn follow_endpoint(checker: &mut Checker, cluster: &mut ControlPlane) {
+    let has_agent = cluster.agent.is_some();
+    if !has_agent && cluster.node_endpoint() != cluster.public_endpoint() {
+        let message = "is not set, but the ControlPlane has endpoint.nodeLocal, whose forwarder the agent runs; set it";
+        checker.invalid("spec.agent.enabled", message);
+    }
+    let is_shared = |path: &str| path == binding::PATH || (path == FORWARDER && has_agent);
+    cluster.files.retain(|file| is_shared(&file.path));
 }
 
 /// The control plane, and the version that all its API servers run, if known.

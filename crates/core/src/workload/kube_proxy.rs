@@ -80,9 +80,7 @@ pub(super) fn objects(control_plane: &ControlPlane) -> Result<Vec<Desired>, Buil
 }
 
 fn config_map(control_plane: &ControlPlane) -> Result<Desired, BuildError> {
-    let endpoint = control_plane
-        .public_endpoint()
-        .ok_or(BuildError::NoMachine)?;
+    let endpoint = control_plane.node_endpoint().ok_or(BuildError::NoMachine)?;
     let config = to_yaml(&kube_proxy_configuration(control_plane)?)?;
     let kubeconfig = format!(
         "apiVersion: v1

@@ -64,7 +64,7 @@ fn a_machine_reboots_once_whatever_its_clock_says() {
             after: Some(format!("2027-01-01T{after}:00Z")),
             when_required: None,
         };
-        is_reboot_due(&reboot, Some(host), Some(clock), now)
+        is_reboot_due(&reboot, Some(&host), Some(clock), now)
     };
     for skew in [-600, 0, 600] {
         assert!(is_due("11:50", 11, skew));

@@ -147,6 +147,7 @@ impl Needs {
             .as_u64()
             .and_then(|port| port.try_into().ok());
         ports.push(kubelets.unwrap_or(10_250));
+        ports.extend(file(virtual_ip::FORWARDER).map(|_| virtual_ip::NODE_LOCAL.port()));
         let identity = ["ca.crt", "etcd/ca.crt"].into_iter().find_map(|name| {
             let path = format!("{}/{name}", contents.certificates_dir);
             file(&path).map(|pem| Identity::new(path.clone(), pem))

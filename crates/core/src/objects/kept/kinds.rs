@@ -13,6 +13,7 @@ use crate::crd::{
 };
 use crate::objects::names;
 use crate::pki::Ca;
+use crate::resolve::control_plane::endpoint;
 
 /// What the status of a ControlPlane knows of releases and addons. Without it, machines would get `spec.version` in one step,
 /// and addons would be applied again.
@@ -97,7 +98,6 @@ impl Keyed for ControlPlane {
             &spec,
             &[
                 ("clusterName", &self.name_any()),
-                ("endpoint.host", ""),
                 ("network.podCIDRs", ""),
                 ("network.serviceCIDRs", "10.96.0.0/12"),
                 ("network.dnsDomain", "cluster.local"),
@@ -167,7 +167,7 @@ impl Keyed for ControlPlane {
         ControlPlaneStatus {
             version: versions.running,
             api_server_version: versions.api_servers,
-            published: versions.published,
+            published: versions.published.map(endpoint::forgotten),
             addons: versions.addons,
             ..ControlPlaneStatus::default()
         }

@@ -164,7 +164,7 @@ fn common_port(inventory: &[Machine]) -> Option<u16> {
 }
 
 /// Checks the endpoint: an IP address or a lower-case DNS name, required as soon as a second machine
-/// may serve, because the address cannot be changed later.
+/// may serve.
 pub fn endpoint(
     checker: &mut Checker,
     spec: &ControlPlaneSpec,
@@ -174,7 +174,7 @@ pub fn endpoint(
     let Some(given) = &spec.endpoint else {
         if spec.machines.len() > 1 {
             let message = "is required with more than one machine in spec.machines; give the load \
-                           balancer, virtual IP or DNS name in front of them";
+                           balancer, virtual IP or DNS name in front of them, or {host: FIRST_ADDRESS, nodeLocal: {}}";
             checker.invalid("spec.endpoint", message);
         }
         return None;

@@ -2,23 +2,39 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use super::endpoint::{for_people, servers};
 use super::network::outside;
-use crate::crd::{Arg, ControlPlaneSpec, VirtualIp};
-use crate::domain::{ControlPlane, Machine, UserFile, show};
+use crate::crd::{Arg, PublishedEndpoint, VirtualIp};
+use crate::domain::{ControlPlane, HostPort, Machine, UserFile, show};
 use crate::machine::virtual_ip::{PORT_SHARING, SETTINGS, Settings};
 use crate::manifests::parse_go_bool;
 use crate::resolve::fields::{self, Checker};
 
 const PATH: &str = "spec.endpoint.virtualIP";
 
-/// Checks the virtual IP, if the spec has one, and adds what follows from it.
-pub fn complete(checker: &mut Checker, spec: &ControlPlaneSpec, control_plane: &mut ControlPlane) {
-    let given = spec.endpoint.as_ref();
-    let given = given.and_then(|endpoint| endpoint.virtual_ip.as_ref());
-    let (Some(given), Some(endpoint)) = (given, control_plane.endpoint.clone()) else {
+/// Checks the virtual IP, if one of the `endpoints` in service has one, and adds what follows from it.
+pub fn complete<'a>(
+    checker: &mut Checker,
+    endpoints: impl Iterator<Item = &'a PublishedEndpoint>,
+    has_agent: bool,
+    control_plane: &mut ControlPlane,
+) {
+    let mut shared = endpoints.filter_map(|it| Some((it.virtual_ip.as_ref()?, for_people(it))));
+    let Some((given, endpoint)) = shared.next() else {
         return;
     };
-    if !spec.has_agent() {
+    let place = |given: &VirtualIp, at: &HostPort| {
+        (given.address.clone().unwrap_or(at.host.clone()), at.port)
+    };
+    let mut others = shared.map(|(other, at)| place(other, &at));
+    if let Some((other, _)) = others.find(|other| *other != place(given, &endpoint)) {
+        let message = format!(
+            "cannot start while clients use the virtual IP {other}; first change the endpoint to the address of a machine, and wait \
+             until they have moved"
+        );
+        checker.invalid(PATH, message);
+    }
+    if !has_agent {
         let message = "needs an agent on each machine; set agent.enabled, too";
         checker.invalid(PATH, message);
     }
@@ -36,20 +52,18 @@ pub fn complete(checker: &mut Checker, spec: &ControlPlaneSpec, control_plane: &
     let ControlPlane {
         machines, spares, ..
     } = control_plane;
-    let mut servers = Vec::new();
     for machine in machines.iter_mut().chain(spares) {
         // Otherwise a kubelet may take the shared address for that of its Node.
         fields::default_node_ip(&mut machine.kubelet_extra_args, machine.address);
-        servers.push(SocketAddr::new(machine.address, machine.bind_port));
     }
-    servers.sort();
     let settings = Settings {
         endpoint: SocketAddr::new(address, endpoint.port),
         interface: given.interface.clone(),
-        servers,
+        servers: servers(control_plane),
     };
-    let text = serde_json::to_string(&settings).expect("all keys are texts");
-    control_plane.files.push(UserFile::derived(SETTINGS, text));
+    control_plane
+        .files
+        .push(UserFile::derived_json(SETTINGS, &settings));
 }
 
 fn address(

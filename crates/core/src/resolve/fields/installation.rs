@@ -1,16 +1,18 @@
-//! `machineConfig.installation`: the script that installs what a machine lacks.
+//! `machineConfig.installation`: the script that installs what a machine lacks, and the releases that its agent keeps installed.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use super::Checker;
 use super::node_kubelet::{OFFICIAL, check_download};
-use crate::crd::{Download, MachineConfig};
-use crate::domain::{KubeVersion, KubeletSource, UserFile, shell_word};
+use crate::crd::{Download, Installation, MachineConfig};
+use crate::domain::{KubeVersion, KubeletSource, UserFile, shell_word, show};
+use crate::machine::programs::{self, Program, Programs, Release, numbers};
 
 const PATH: &str = "spec.machineConfig.installation";
 
-/// An official release.
+/// An official release. A spec may name it without checksums, so none is ever removed.
+#[derive(Clone, Copy)]
 struct Pinned {
     version: &'static str,
     template: &'static str,
@@ -56,34 +58,80 @@ const CNI_PLUGINS: Pinned = Pinned {
     ],
 };
 
-/// The script, for a machine whose kubelet of this `version` comes from `source`. `None`: the spec asks for no installation.
+/// The releases that Seedbed knows, the newest first.
+fn known(program: Program) -> &'static [Pinned] {
+    match program {
+        Program::Containerd => &[CONTAINERD, MIRRORED_CONTAINERD],
+        Program::Runc => &[RUNC],
+        Program::CniPlugins => &[CNI_PLUGINS],
+    }
+}
+
+/// The newest release that Seedbed knows.
+#[doc(hidden)]
+pub fn newest_release(program: Program) -> &'static str {
+    known(program)[0].version
+}
+
+fn download_of(given: &Installation, program: Program) -> Download {
+    let download = match program {
+        Program::Containerd => &given.containerd,
+        Program::Runc => &given.runc,
+        Program::CniPlugins => &given.cni_plugins,
+    };
+    download.clone().unwrap_or_default()
+}
+
+/// Names the programs of which Seedbed knows a newer release than machines may have.
+#[doc(hidden)]
+pub fn newer_programs(config: Option<&MachineConfig>) -> Vec<String> {
+    let given = config.and_then(|config| config.installation.as_ref());
+    let note = |program: Program| {
+        let (field, newest) = (program.field(), newest_release(program));
+        match download_of(given?, program).version {
+            Some(version) if numbers(&version) < numbers(newest) => Some(format!(
+                "{PATH}.{field}.version is {version}; Seedbed knows {newest}"
+            )),
+            None if known(program).len() > 1 => Some(format!(
+                "{PATH}.{field}.version is not set, so machines keep what they have; Seedbed knows {newest}"
+            )),
+            _ => None,
+        }
+    };
+    Program::ALL.into_iter().filter_map(note).collect()
+}
+
+/// The script, for a machine whose kubelet of this `version` comes from `source`, and the file for its agent. Empty: the spec asks
+/// for no installation.
 pub(crate) fn installation(
     checker: &mut Checker,
     config: Option<&MachineConfig>,
     source: Option<&KubeletSource>,
     version: KubeVersion,
-) -> Option<UserFile> {
-    let given = config?.installation.as_ref()?;
-    if config?.os_preparation == Some(false) {
+) -> Vec<UserFile> {
+    let Some((config, given)) = config.and_then(|it| Some((it, it.installation.as_ref()?))) else {
+        return Vec::new();
+    };
+    if config.os_preparation == Some(false) {
         let message = "is false, but what installation puts on a machine needs its settings; remove one of the two";
         checker.invalid("spec.machineConfig.osPreparation", message);
     }
     let lines = include_str!("install.sh").lines();
     let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
     let mut script = lines.fold(String::new(), |text, line| text + line.trim_start() + "\n");
-    let containerd = match &given.containerd {
-        Some(download) if *download != Download::default() => MIRRORED_CONTAINERD,
-        _ => CONTAINERD,
-    };
-    for (function, field, given, pinned) in [
-        ("containerd", "containerd", &given.containerd, containerd),
-        ("runc", "runc", &given.runc, RUNC),
-        ("cni_plugins", "cniPlugins", &given.cni_plugins, CNI_PLUGINS),
-    ] {
-        let field = format!("{PATH}.{field}");
-        let (url, sha256) = pinned.or(given.clone().unwrap_or_default());
-        check_download(checker, &field, &url, &sha256);
-        download(&mut script, function, &field, &url, &sha256);
+    let mut kept = Programs::new();
+    for (program, function) in Program::ALL
+        .into_iter()
+        .zip(["containerd", "runc", "cni_plugins"])
+    {
+        let (field, given) = (
+            format!("{PATH}.{}", program.field()),
+            download_of(given, program),
+        );
+        let release = release(checker, &field, program, &given);
+        check_download(checker, &field, &release.url, &release.sha256);
+        download(&mut script, function, &field, &release.url, &release.sha256);
+        kept.extend(given.version.map(|_| (program, release)));
     }
     let (field, version) = ("spec.kubelet.source.url", version.to_string());
     let of_version = |template: &str| template.replace("{version}", &version);
@@ -101,20 +149,42 @@ pub(crate) fn installation(
             download(&mut script, "kubelet", field, &url, &BTreeMap::new());
         }
     }
-    Some(UserFile::derived(UserFile::INSTALLATION, script))
+    let kept = (!kept.is_empty()).then(|| UserFile::derived_json(programs::PATH, &kept));
+    let script = UserFile::derived(UserFile::INSTALLATION, script);
+    kept.into_iter().chain([script]).collect()
 }
 
-impl Pinned {
-    /// URL and checksums, with what the user has `given` in place of these.
-    fn or(self, given: Download) -> (String, BTreeMap<String, String>) {
-        let template = given.template.as_deref().unwrap_or(self.template);
-        let sha256 = given.sha256.filter(|sums| !sums.is_empty());
-        let pinned = ["amd64", "arm64"].into_iter().zip(self.sha256);
-        let pinned = pinned.map(|(architecture, sum)| (architecture.to_owned(), sum.to_owned()));
-        (
-            template.replace("{version}", self.version),
-            sha256.unwrap_or_else(|| pinned.collect()),
-        )
+/// An official release, with what the user has `given` in place of its parts.
+fn release(checker: &mut Checker, field: &str, program: Program, given: &Download) -> Release {
+    let usual = match program {
+        Program::Containerd if *given != Download::default() => MIRRORED_CONTAINERD,
+        _ => known(program)[0],
+    };
+    let version = given.version.as_deref().unwrap_or(usual.version);
+    let pinned = known(program).iter().find(|it| it.version == version);
+    let pinned = pinned
+        .into_iter()
+        .flat_map(|it| ["amd64", "arm64"].into_iter().zip(it.sha256));
+    let pinned = pinned.map(|(architecture, sum)| (architecture.to_owned(), sum.to_owned()));
+    let sha256 = given.sha256.clone().filter(|sums| !sums.is_empty());
+    let sha256 = sha256.unwrap_or_else(|| pinned.collect());
+    let newest = newest_release(program);
+    if numbers(version)
+        .is_none_or(|[major, minor, patch]| format!("{major}.{minor}.{patch}") != version)
+    {
+        let message = format!("{} is no release; write it as {newest}", show(version));
+        checker.invalid(format!("{field}.version"), message);
+    } else if sha256.is_empty() {
+        let message = format!(
+            "is required, because Seedbed does not know {version}; give the checksum of its download for each architecture, or choose {newest}"
+        );
+        checker.invalid(format!("{field}.sha256"), message);
+    }
+    let template = given.template.as_deref().unwrap_or(usual.template);
+    Release {
+        url: template.replace("{version}", version),
+        version: version.to_owned(),
+        sha256,
     }
 }
 

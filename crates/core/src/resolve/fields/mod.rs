@@ -41,6 +41,8 @@ pub use component::{
 pub use etcd::{apart_from_data, etcd_members};
 pub use forbidden::{allowed_args, allowed_envs};
 pub(crate) use installation::installation;
+#[doc(hidden)]
+pub use installation::{newer_programs, newest_release};
 pub use inventory::{Inherited, inventory, split};
 pub use known_flags::{inherited_kubelet, kubeadm_gate};
 pub use listening::listening;

@@ -6,14 +6,16 @@ use super::{GroupMachine, MachineGroup, Role};
 use crate::crd::{
     FileReader, MachineConfig, MachineFileSpec, RolloutDrain, RolloutReboot, RolloutStrategy,
 };
-use crate::domain::{Component, ControlPlane, is_below};
+use crate::domain::{Component, ControlPlane, HostPort, is_below};
 use crate::machine::host::{HostWork, REBOOT_STEP, WRITE_HOST_FILES};
-use crate::machine::{KubeletChange, LackingFile, MachinePod, RestartStep};
+use crate::machine::{KubeletChange, LackingFile, MachinePod, RestartStep, binding, programs};
 use crate::manifests::{CA_CERTIFICATES, LOCAL_MODE};
 use crate::rollout::{Drain, Edits, PlanStep};
 
 /// Prefixes of the paths of a service's own settings. containerd reads those of registries for each pull.
-const SETTINGS: [(&str, Option<FileReader>); 6] = [
+const SETTINGS: [(&str, Option<FileReader>); 8] = [
+    (binding::PATH, Some(FileReader::Kubelet)),
+    (programs::PATH, Some(FileReader::Containerd)),
     ("/etc/containerd/certs.d/", None),
     ("/etc/containerd/", Some(FileReader::Containerd)),
     (
@@ -34,6 +36,8 @@ pub struct Hosts<'a> {
     files: &'a [MachineFileSpec],
     /// `None` unless machines change in place.
     pub reboot: Option<&'a RolloutReboot>,
+    /// Where each machine is to look for its cluster, because clients are to move there.
+    pub trials: Vec<HostPort>,
     /// The static pods of each machine, and the host paths that they mount.
     pods: Vec<MachinePod>,
     mounts: Vec<(String, FileReader)>,
