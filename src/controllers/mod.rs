@@ -25,6 +25,7 @@ pub mod error;
 pub mod etcd_cluster;
 pub(crate) mod etcd_restore;
 mod fair_limit;
+mod following;
 mod kept;
 mod known_pools;
 mod kubelet_signer;

@@ -50,6 +50,7 @@ pub use drain::pods_on;
 pub use drain::{Drained, cordon, drain, note, remove_node, undo_drain, vacate};
 pub use leaders::lease_version;
 pub(crate) use leaders::virtual_ip;
+pub(crate) use nodes::node_versions;
 pub use nodes::{
     controller_managers_run_with, kubelet_versions, labelled_nodes, mark_nodes, node, node_names,
     nodes, unread_nodes,

@@ -114,18 +114,37 @@ pub async fn labelled_nodes(client: &Client, own: &str, of: &str) -> Result<Labe
     labelled(&api, own, of).await
 }
 
+/// The versions of each Node's kubelet and of its runtime, by name, and whether these are all Nodes.
+pub(crate) async fn node_versions(
+    client: &Client,
+) -> Result<([BTreeMap<String, String>; 2], bool), CallError> {
+    let api: Api<Node> = Api::all(client.clone());
+    let (every, most) = (ListParams::default(), Bound::Nodes.limit());
+    let version = |node: Node| {
+        let info = node
+            .status
+            .as_ref()
+            .and_then(|status| status.node_info.as_ref());
+        let runtime = info
+            .map(|info| info.container_runtime_version.clone())
+            .unwrap_or_default();
+        let node = NodeView::from(node);
+        Some((
+            (node.name.clone(), node.kubelet_version),
+            (node.name, runtime),
+        ))
+    };
+    let (versions, are_all) = pages(&api, &every, most, Bound::KeptBytes, version).await?;
+    let (kubelets, runtimes) = versions.into_iter().unzip();
+    Ok(([kubelets, runtimes], are_all))
+}
+
 /// The version of each Node's kubelet, by name, and whether these are all Nodes.
 pub async fn kubelet_versions(
     client: &Client,
 ) -> Result<(BTreeMap<String, String>, bool), CallError> {
-    let api: Api<Node> = Api::all(client.clone());
-    let (every, most) = (ListParams::default(), Bound::Nodes.limit());
-    let version = |node: Node| {
-        let node = NodeView::from(node);
-        Some((node.name, node.kubelet_version))
-    };
-    let (versions, are_all) = pages(&api, &every, most, Bound::KeptBytes, version).await?;
-    Ok((versions.into_iter().collect(), are_all))
+    let ([kubelets, _], are_all) = node_versions(client).await?;
+    Ok((kubelets, are_all))
 }
 
 /// The names of all Nodes, also of those that are too large to be read.

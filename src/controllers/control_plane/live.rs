@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::conditions::Cause;
 use crate::controllers::machine_secrets::plan::Revisions;
 use crate::crd::{AddonStatus, ControlPlane as ControlPlaneObject, VirtualIpStatus};
 use crate::domain::{KubeVersion, Machine, NodeName};
 use crate::machine::KnownRevisions;
 use crate::objects::names;
+use crate::resolve::control_plane::endpoint::Endpoints;
 use crate::rollout::MachineAnswers;
 use crate::rollout::group::{ApiServerState, GroupMachine, NodeState, Role};
 use crate::workload::{NodeView, Readiness, SystemPods};
@@ -45,6 +47,8 @@ pub struct Live {
     pub leaving: Vec<String>,
     /// Who has the virtual IP.
     pub virtual_ip: Option<VirtualIpStatus>,
+    /// Set while the endpoint changes: the record for the status, and what that waits for.
+    pub endpoints: Option<(Endpoints, Option<Cause>)>,
     /// The row of each addon.
     pub addons: Vec<AddonStatus>,
     /// What applications depend on.
@@ -64,6 +68,11 @@ impl Live {
             ran: ran.collect(),
             ..Self::default()
         }
+    }
+
+    /// What a change of the endpoint waits for.
+    pub fn endpoint_wait(&self) -> Option<&Cause> {
+        self.endpoints.as_ref()?.1.as_ref()
     }
 
     /// Whether any API server is ready.

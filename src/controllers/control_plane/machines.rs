@@ -59,7 +59,9 @@ pub async fn probe_machines(
     let probed = async {
         let (driver, listed) = (published.driver(), published.group(&unprobed));
         // The next step depends on all machines, so none of their reports may be old.
-        let is_changing = restarts(object) || removal::awaited(published.etcd).is_some();
+        let is_changing = restarts(object)
+            || !listed.hosts.trials.is_empty()
+            || removal::awaited(published.etcd).is_some();
         let changing = |_: &NodeName| is_changing;
         let (probed, answers) = futures::join!(
             probe::probe(object, &served, found, origins, to_release, context),

@@ -48,6 +48,8 @@ pub struct Memory {
     pub system: Expiring<SystemPods>,
     /// How often in a row a pod of CoreDNS was evicted to spread them.
     pub dns_evictions: Expiring<u32>,
+    /// Set when a new endpoint has first failed its trial.
+    pub unreachable: Expiring<()>,
     /// The copies of its keys.
     pub kept: kept::Memory,
     pub status: StatusChange,

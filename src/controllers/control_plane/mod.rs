@@ -7,6 +7,7 @@
 mod act;
 mod addon_rows;
 mod addons;
+mod endpoint;
 mod etcd;
 mod images;
 mod leaders;
@@ -169,6 +170,8 @@ async fn look_after(
         live.addons = permit.while_waiting(applied).await;
     }
     live.is_self_hosted = kubeconfig::is_of_own_cluster(&found.trust.ca_pem);
+    let followed = Box::pin(endpoint::follow(&published, &live));
+    live.endpoints = permit.while_waiting(followed).await;
     let (memory, now) = (&context.memory.machines, context.clock.monotonic());
     let age = found.agents.as_ref().map(|_| memory.age_of_reports(now));
     let longest = requeue::longest(age.unwrap_or_default());

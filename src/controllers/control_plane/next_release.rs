@@ -1,10 +1,10 @@
-//! Finds what the next minor release would leave behind: kubelets that are too old for it, on every Node, including those that
+//! Finds what the next minor release would leave behind: kubelets and runtimes that are too old for it, on every Node, including those that
 //! joined by hand, objects of APIs that it drops, and addons that nobody can change.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use kube::Client;
+use kube::{Client, ResourceExt};
 
 use super::live::Live;
 use super::memory::Context;
@@ -14,6 +14,7 @@ use crate::bounds::Bound;
 use crate::crd::ControlPlane as ControlPlaneObject;
 use crate::domain::{ControlPlane, untrusted};
 use crate::kube_ext::call::CallError;
+use crate::objects::names::ANNOTATION_SKIP_RUNTIME_CHECK;
 use crate::versions::dropped_resources;
 use crate::workload;
 use crate::workload::pages::has_objects;
@@ -36,7 +37,7 @@ pub async fn left_behind(published: &Published<'_>, live: &Live) -> Result<Optio
         return Ok(known.1.clone());
     }
     let client = live.client(published)?;
-    let mut why = kubelets(&client, next).await?;
+    let mut why = nodes(object, &client, next).await?;
     if why.is_none() {
         why = objects(&client, next).await?;
     }
@@ -47,12 +48,18 @@ pub async fn left_behind(published: &Published<'_>, live: &Live) -> Result<Optio
     Ok(why)
 }
 
-async fn kubelets(client: &Client, next: u32) -> Result<Option<String>, String> {
+async fn nodes(
+    object: &ControlPlaneObject,
+    client: &Client,
+    next: u32,
+) -> Result<Option<String>, String> {
     let failed = |error: CallError| format!("reading the Nodes: {error}");
-    let kubelets = workload::kubelet_versions(client).await;
-    let (kubelets, are_all) = kubelets.map_err(failed)?;
+    let ([kubelets, runtimes], are_all) = workload::node_versions(client).await.map_err(failed)?;
     if are_all {
-        return Ok(upgrade::left_behind(&kubelets, next));
+        let is_checked =
+            object.annotations().get(ANNOTATION_SKIP_RUNTIME_CHECK) != Some(&format!("v1.{next}"));
+        let runtime = upgrade::unsupported_runtime(&runtimes, next).filter(|_| is_checked);
+        return Ok(upgrade::left_behind(&kubelets, next).or(runtime));
     }
     // A kubelet decides how large its Node is.
     let mut unread = workload::node_names(client).await.map_err(failed)?;
@@ -122,7 +129,8 @@ mod tests {
             async move { Ok::<_, Infallible>(Response::new(Body::from(body.into_bytes()))) }
         });
         let server = AnswerLimitLayer::new("nodes").layer(server);
-        let said = kubelets(&Client::new(server, "default"), 37).await;
+        let object = crate::minimal::control_plane(serde_json::json!({}));
+        let said = nodes(&object, &Client::new(server, "default"), 37).await;
         let said = said.unwrap().unwrap();
         assert!(said.contains("too old: w-9; delete"), "{said}");
     }

@@ -22,6 +22,7 @@ use crate::crd::ControlPlane as ControlPlaneObject;
 use crate::domain::{CaKeyPlacement, ControlPlane, KubeVersion, Machine, NodeName};
 use crate::kube_ext::call::CallError;
 use crate::kube_ext::events::EventSpec;
+use crate::machine::virtual_ip;
 use crate::manifests::signing_argument;
 use crate::objects::names;
 use crate::workload;
@@ -91,8 +92,11 @@ pub async fn probe(
             let problem = format!("holding the cluster's own ControlPlane: {error}");
             live.problems.push(problem);
         }
-        let endpoint = object.spec.endpoint.as_ref();
-        if endpoint.is_some_and(|endpoint| endpoint.virtual_ip.is_some()) {
+        if control_plane
+            .files
+            .iter()
+            .any(|file| file.path == virtual_ip::SETTINGS)
+        {
             live.virtual_ip = workload::virtual_ip(&client).await;
         }
         if is_rolling {

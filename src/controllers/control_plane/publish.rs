@@ -9,7 +9,7 @@ use kube::ResourceExt;
 
 use super::memory::{Context, InOrder, Trust};
 use super::observe::{self, Observed};
-use super::plan::upgrade::record;
+use super::plan::upgrade::record_of;
 use super::plan::{self, Facts, maker};
 use super::published_spec;
 use crate::conditions::{EventReason, Reason};
@@ -84,7 +84,7 @@ pub async fn publish(
     let found = InOrder {
         period: unchanged::PERIOD.min(resolved.control_plane.leaf_validity / 10),
         revisions,
-        published: record(&resolved.versions.now),
+        published: record_of(&observed.object, &resolved.versions.now),
         uptake: Uptake::of_control_plane(&observed.object),
         held_back,
         held,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::addon_rows;
-use super::plan::upgrade::record;
+use super::plan::upgrade::record_of;
 use super::progress::Progress;
 use super::status::{Facts, is_whole};
 use crate::conditions::{UP_TO_DATE, is_true};
@@ -44,7 +44,10 @@ fn by_progress(facts: &Facts<'_>, status: &ControlPlaneStatus, stable_for: Durat
         }
         Progress::Probed(_, resolved, probed) => (resolved, probed),
     };
-    let (live, published) = (&probed.live, Some(record(&resolved.versions.now)));
+    let (live, published) = (
+        &probed.live,
+        Some(record_of(facts.object, &resolved.versions.now)),
+    );
     let before = facts.object.status.as_ref();
     let before = before.and_then(|status| status.version.as_ref());
     // Machines get the next step of an upgrade, or addons have to follow them.
@@ -61,7 +64,7 @@ fn by_progress(facts: &Facts<'_>, status: &ControlPlaneStatus, stable_for: Durat
     if step_in_place(status).is_some_and(|step| Some(step) != before) {
         return RECORDED;
     }
-    if !live.leaving.is_empty() || live.leaderless.is_some() {
+    if !live.leaving.is_empty() || live.endpoints.is_some() || live.leaderless.is_some() {
         return pause(Duration::from_secs(2), stable_for);
     }
     if !is_whole(facts, status) || addon_rows::is_pending(&live.addons) {

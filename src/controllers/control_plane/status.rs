@@ -8,11 +8,11 @@ use kube::ResourceExt;
 use super::addon_rows;
 use super::live::Live;
 use super::machine_rows::{awaited, is_in_use, row, why_held};
-use super::plan::upgrade::{api_server_version, record, status_version};
+use super::plan::upgrade::{api_server_version, record_of, status_version};
 use super::progress::{Probed, Progress};
 use super::up_to_date::up_to_date;
 use crate::conditions::{
-    AGENTS_CONNECTED, AVAILABLE, CERTIFICATES_VALID, Conditions, ETCD_HEALTHY,
+    AGENTS_CONNECTED, AVAILABLE, CERTIFICATES_VALID, Cause, Conditions, ETCD_HEALTHY,
     MACHINE_CONFIGS_PUBLISHED, MEMBERSHIP_SETTLED, PAUSED, READY, RECONCILING, Reason, STALLED,
     State, UP_TO_DATE, first_to_expire, is_true, without_probes,
 };
@@ -23,7 +23,7 @@ use crate::controllers::machines::status::{agents_connected, in_use, of_kubelets
 use crate::controllers::published_spec::Refused;
 use crate::controllers::write_status::{Fence, count};
 use crate::crd::{BackupStatus, ControlPlane, ControlPlaneStatus, EtcdCluster, MachineStatus};
-use crate::domain::Machine;
+use crate::domain::{Machine, untrusted};
 use crate::kube_ext::events::EventSpec;
 use crate::kube_ext::owner::is_controlled_by;
 use crate::objects::{adopted, ledger, names};
@@ -182,7 +182,14 @@ fn of_the_machines(
         status.rollout.clone_from(&next.decision.record);
     }
     let next = probed.upgrade().map(|upgrade| &upgrade.next);
-    status.published = Some(record(next.unwrap_or(&resolved.versions.now)));
+    let mut published = record_of(facts.object, next.unwrap_or(&resolved.versions.now));
+    live.endpoints
+        .iter()
+        .for_each(|(all, _)| all.record_in(&mut published));
+    status.published = Some(published);
+    status.endpoint_change = live
+        .endpoint_wait()
+        .map(|why| untrusted(&why.message, 1000));
     let running = status_version(facts.object, control_plane, live);
     status.version = running.map(|version| version.to_string());
     let ahead = api_server_version(facts.object, control_plane, running, live);
@@ -248,12 +255,32 @@ fn conditions(facts: &Facts<'_>, stored: &ControlPlaneStatus) -> Conditions {
     match facts.progress {
         Progress::Probed(.., probed) => {
             rollout_status::add_held_drain(&mut conditions, probed.live.leaving.iter().cloned());
+            probed
+                .live
+                .endpoint_wait()
+                .into_iter()
+                .for_each(|why| add_wait(&mut conditions, why));
             addon_rows::set_conditions(&mut conditions, &probed.live.addons)
         }
         _ => addon_rows::set_conditions(&mut conditions, &addon_rows::stored_rows(facts.object)),
     }
     conditions.set_ready(&NEEDED);
     conditions
+}
+
+/// Says what a change of the whole cluster waits for, unless something more urgent is said already.
+fn add_wait(conditions: &mut Conditions, why: &Cause) {
+    let is_true = |kind| conditions.state(kind) == Some(State::True);
+    match why.reason {
+        Reason::Idle => {}
+        _ if is_true(STALLED) => {}
+        Reason::EndpointUnreachable => {
+            conditions.set(STALLED, true, why.reason, &why.message);
+            conditions.set(RECONCILING, false, Reason::Blocked, "");
+        }
+        _ if is_true(RECONCILING) => {}
+        reason => conditions.set(RECONCILING, true, reason, &why.message),
+    }
 }
 
 /// The rollout as this reconcile has decided it, or else as it is stored. `None`: there is none, or it is paused.

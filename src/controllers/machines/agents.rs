@@ -72,8 +72,14 @@ impl AgentTrust {
         context: &Context,
     ) -> Result<Account, String> {
         let reboot = group.hosts.reboot;
-        let path = reboot.map_or("/v1/report", |_| "/v1/report?boot");
-        let request = http::Request::get(path).body(Vec::new());
+        let trials = group.hosts.trials.iter().map(|at| format!("reach={at}"));
+        let query: Vec<String> = reboot
+            .map(|_| "boot".to_owned())
+            .into_iter()
+            .chain(trials)
+            .collect();
+        let path = format!("/v1/report?{}", query.join("&"));
+        let request = http::Request::get(path.trim_end_matches('?')).body(Vec::new());
         let answer = self.call(agent, has_answered, request, group.namespace, context);
         let (answer, now) = (answer.await?, context.clock.now());
         let report = MachineReport::from_json(&answer)?;

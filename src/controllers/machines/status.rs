@@ -33,6 +33,10 @@ pub fn with_answers(
         agent: agent(machine, &answers.agents, before, now),
         certificates_expire: served.map(ToString::to_string),
         served_certificates: served_certificates(machine, &answers.certificates),
+        message: row
+            .message
+            .clone()
+            .or_else(|| answers.account(machine)?.packaged()),
         ..row
     }
 }

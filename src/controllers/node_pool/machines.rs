@@ -12,6 +12,7 @@ use super::progress::Live;
 use super::rejoin::bootstrap_kubeconfig;
 use crate::controllers::error::{Error, Stop};
 use crate::controllers::fair_limit::Permit;
+use crate::controllers::following;
 use crate::controllers::machines::agents::AgentTrust;
 use crate::controllers::machines::{Driver, Servers, Source};
 use crate::domain::NodeName;
@@ -34,7 +35,15 @@ pub async fn look_after(
         memory: &context.memory.machines,
         context,
     };
-    let changing = |name: &NodeName| facts.changing().iter().any(|one| one.name == name.as_str());
+    let said = facts
+        .observed
+        .object
+        .status
+        .as_ref()
+        .and_then(|status| status.following.as_ref());
+    let is_behind = said.is_some_and(|said| said.message.is_some());
+    let changing =
+        |name: &NodeName| is_behind || facts.changing().iter().any(|one| one.name == name.as_str());
     let listed = group(&Published::new(facts, &members, configs, None));
     let asked = Box::pin(driver.ask_agents(&listed, &configs.wanted, &changing));
     let answers = match trust {
@@ -60,7 +69,16 @@ pub async fn look_after(
     };
     let rolled = Box::pin(driver.roll_out(&group, &answers, &policy, &source, permit)).await?;
     let servers = Servers::default();
+    let hash = facts
+        .observed
+        .control_plane
+        .as_ref()
+        .and_then(following::hash);
+    let joined = members.joined.keys().copied();
     Ok(Live {
+        following: hash
+            .zip(accounts)
+            .map(|(hash, of)| following::status(hash, joined, of, &group.hosts.trials)),
         served: driver.served_certificates(&group, &servers).await,
         ..Live::of(&published, settled, nodes, rolled)
     })

@@ -13,7 +13,7 @@ use crate::controllers::machines::Rolled;
 use crate::controllers::machines::rollout_status::Standing;
 use crate::controllers::machines::status::{edited, refusing};
 use crate::controllers::published_spec::is_about_the_spec;
-use crate::crd::{RolloutStrategy, WorkerRolloutStatus};
+use crate::crd::{FollowingStatus, RolloutStrategy, WorkerRolloutStatus};
 use crate::domain::{NodeName, NodePool, Problem};
 use crate::machine::Accounts;
 use crate::objects::hold::Hold;
@@ -84,6 +84,7 @@ pub struct Live {
     pub held: Option<Cause>,
     /// What agents have reported; `None` without agents.
     pub accounts: Option<Accounts>,
+    pub following: Option<FollowingStatus>,
     /// Workers that do not take reloadable files, and why.
     pub refusing: Vec<Cause>,
     /// Files that somebody has edited. In place, the rollout says so.
@@ -161,6 +162,7 @@ impl Live {
             refusing: accounts.map_or_else(Vec::new, |accounts| refusing(accounts, attempts)),
             edited: edited.unwrap_or_default(),
             accounts: accounts.cloned(),
+            following: None,
             served: ServedCertificates::new(),
             missing: missing.collect(),
             elsewhere: elsewhere.collect(),

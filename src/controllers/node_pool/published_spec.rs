@@ -82,7 +82,7 @@ impl Observed {
         snapshot.control_plane = Some(Box::new(inherited));
         snapshot.versions = Some(PublishedVersions {
             version: pool.cluster.version.to_string(),
-            etcd_image_tag: None,
+            ..PublishedVersions::default()
         });
         let labels = names::pool_labels(&pool.cluster.name, &pool.name, None, names::CONTENT_SPEC);
         let uptake = Uptake::of_workers(object);

@@ -44,7 +44,7 @@ pub async fn bootstrap_kubeconfig(
     let user = kubelet_client(machine);
     let own = context.client_certificate(user.clone(), &pair).await;
     let own = own.map_err(|error| error.to_string())?;
-    let server = cluster.public_endpoint().ok_or("no machine serves")?;
+    let server = cluster.node_endpoint().ok_or("no machine serves")?;
     let trusted = KubeconfigCa::Embedded(facts.ca_pem);
     let client = KubeconfigClient::Embedded(&own);
     let text = client_kubeconfig(cluster, &server, trusted, &user, client);

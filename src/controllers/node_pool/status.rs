@@ -77,6 +77,7 @@ fn of_the_machines(
 ) {
     let cluster = &pool.cluster.name;
     status.rollout = live.rollout.clone();
+    status.following = live.following.clone();
     let draining = live.draining.iter().take(512);
     status.draining = draining
         .map(|(name, since)| DrainStatus {

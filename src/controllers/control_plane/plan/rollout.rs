@@ -17,6 +17,7 @@ use crate::domain::{Machine, NodeName, untrusted};
 use crate::machine::Wanted;
 use crate::objects::marks::Mark;
 use crate::resolve::control_plane::Resolved;
+use crate::resolve::control_plane::endpoint::Endpoints;
 use crate::rollout::group::{GroupMachine, MachineGroup, MemberState, Seed};
 use crate::rollout::{Facts, Upgrade, newest_shown, unsettled_etcd};
 
@@ -67,8 +68,9 @@ pub fn group<'a>(
         }
     };
     let machines = spec.machines.iter().map(machine).collect();
-    let group =
+    let mut group =
         MachineGroup::control_plane(spec, &resolved.rollout, resolved.versions.wanted, machines);
+    group.hosts.trials = Endpoints::of(object).trials(false);
     group
         .on_drain_timeout(object.spec.on_drain_timeout())
         .with_hosts(object.spec.machine_config.as_ref(), object.spec.reboot())

@@ -11,9 +11,11 @@ use crate::controllers::control_plane::live::Live;
 use crate::controllers::control_plane::observe::Observed;
 use crate::crd::{self, EtcdCluster, PublishedVersions, RolloutStatus};
 use crate::domain::{ControlPlane, KubeVersion, Machine, Problem, ProblemReason, untrusted};
+use crate::machine::programs::needed_containerd;
 use crate::machine::{Account, KubeletChange, MachinePod};
 use crate::objects::{ledger, names};
 use crate::pki::secret_names::machine_config;
+use crate::resolve::control_plane::endpoint::Endpoints;
 use crate::resolve::control_plane::{Resolved, known_version};
 use crate::rollout::Upgrade;
 use crate::versions::{
@@ -171,7 +173,15 @@ pub fn record(step: &UpgradeStep) -> PublishedVersions {
     PublishedVersions {
         version: step.version.to_string(),
         etcd_image_tag: step.etcd.clone(),
+        ..PublishedVersions::default()
     }
+}
+
+/// The same with the endpoints that the machines of this control plane have.
+pub fn record_of(object: &crd::ControlPlane, step: &UpgradeStep) -> PublishedVersions {
+    let mut published = record(step);
+    Endpoints::of(object).record_in(&mut published);
+    published
 }
 
 /// The control plane for kubeadm's objects in the workload cluster, at the release that all API servers run: kube-proxy must
@@ -239,6 +249,7 @@ fn published(object: &crd::ControlPlane, observed: &Observed) -> Option<Publishe
         Some(PublishedVersions {
             version: versions.min()?.to_string(),
             etcd_image_tag: etcd.map(|etcd| format!("{}-0", etcd.spec.version)),
+            ..PublishedVersions::default()
         })
     });
     let known = known?;
@@ -364,6 +375,18 @@ pub fn left_behind(kubelets: &BTreeMap<String, String>, minor: u32) -> Option<St
         format!(
             "v1.{minor} needs kubelets of v1.{oldest} or later: upgrade those of {named}{more}, or reimage their machines"
         )
+    })
+}
+
+/// Names the first Node whose containerd is too old for this minor release. `runtimes` has each Node's, by name.
+pub fn unsupported_runtime(runtimes: &BTreeMap<String, String>, minor: u32) -> Option<String> {
+    runtimes.iter().find_map(|(node, runtime)| {
+        let (needed, skip) = (needed_containerd(runtime, minor)?, names::ANNOTATION_SKIP_RUNTIME_CHECK);
+        let has = untrusted(&format!("{node} has {runtime}"), Bound::RowMessage.limit());
+        Some(format!(
+            "v1.{minor} needs containerd {needed} or later, and {has}: raise spec.machineConfig.installation.containerd.version, or \
+             upgrade its package; to go on without that, set the annotation {skip}=v1.{minor}"
+        ))
     })
 }
 

@@ -12,6 +12,7 @@ use super::agents::{self, Certify};
 use super::members::Members;
 use super::{Facts, Publication, revision_of};
 use crate::bounds::Bound;
+use crate::controllers::following;
 use crate::controllers::node_pool::observe::Observed;
 use crate::domain::{NodeName, NodePool, Problem, ProblemReason, Workers};
 use crate::machine::{BOOTSTRAP_KUBECONFIG, MachineSpec, Wanted};
@@ -70,6 +71,8 @@ struct InputVersions {
     generation: Option<i64>,
     /// UID, generation and running version of the control plane.
     control_plane: Option<(Option<String>, Option<i64>, Option<String>)>,
+    /// Changes with the endpoint, which the status of the control plane records.
+    following: Option<String>,
     /// SHA-256 of the CAs and of what the spec refers to.
     ca: [u8; 32],
     agents_ca: [u8; 32],
@@ -116,6 +119,7 @@ impl InputVersions {
                 let running = status.and_then(|status| status.version.clone());
                 (found.uid(), found.metadata.generation, running)
             }),
+            following: control_plane.and_then(following::hash),
             ca: Sha256::digest(ca_pem).into(),
             agents_ca: Sha256::digest(agents_ca.map_or(&[][..], |ca| &ca.0)).into(),
             contents: observed.contents_digest,
@@ -303,7 +307,7 @@ fn contents(
     let problem = |message: &str| problem(pool, slot, message.to_owned());
     let worker = pool.worker(slot);
     let worker = worker.ok_or_else(|| problem("is not a machine of the pool"))?;
-    let server = pool.cluster.public_endpoint();
+    let server = pool.cluster.node_endpoint();
     let server = server.ok_or_else(|| problem("no machine serves"))?;
     let agent = worker.name.as_ref();
     let agent = agent.and_then(|name| agents::credentials(agents, name));

@@ -13,6 +13,7 @@ use crate::controllers::machines::MaxUnavailable;
 use crate::crd::RolloutStrategy;
 use crate::domain::{Cidr, NodeName, is_of_a_machine};
 use crate::machine::{Accounts, KnownRevisions};
+use crate::resolve::control_plane::endpoint::Endpoints;
 use crate::rollout::group::{GroupMachine, MachineGroup, NodeState, Role};
 use crate::rollout::{Closed, approved, workers};
 use crate::workload::{is_cordoned_by_us, is_node_ready};
@@ -110,7 +111,12 @@ pub fn group<'a>(published: &Published<'a>) -> MachineGroup<'a> {
         }
     });
     let spec = &published.facts.observed.object.spec;
-    MachineGroup::node_pool(pool, machines.collect())
+    let mut group = MachineGroup::node_pool(pool, machines.collect());
+    let control_plane = published.facts.observed.control_plane.iter();
+    group.hosts.trials = control_plane
+        .flat_map(|it| Endpoints::of(it).trials(true))
+        .collect();
+    group
         .on_drain_timeout(spec.on_drain_timeout())
         .with_hosts(spec.machine_config.as_ref(), spec.reboot())
 }

@@ -60,7 +60,13 @@ fn row(cluster: &str, name: &str, live: &Live, version: &str) -> WorkerStatus {
         (None, Some(false)) => Some("its release is requested".to_owned()),
         (None, Some(true)) => Some(RELEASED.to_owned()),
         (Some(view), _) if !view.ready => Some(NOT_READY.to_owned()),
-        (Some(_), _) if !live.outdated.contains(name) => None,
+        (Some(_), _) if !live.outdated.contains(name) => {
+            let mut reports = live
+                .accounts
+                .iter()
+                .filter_map(|all| all.get(&name.parse().ok()?));
+            reports.find_map(|report| report.as_ref().ok()?.packaged())
+        }
         (Some(view), _) if view.kubelet_version != version => {
             let imaged_for = view.labels.get(names::LABEL_NODE_VERSION);
             let hint = match imaged_for.is_some_and(|imaged_for| imaged_for == version) {
