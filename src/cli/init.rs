@@ -10,7 +10,7 @@ use std::io::Write;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
-use clap::{ArgGroup, Args};
+use clap::Args;
 use ipnet::IpNet;
 
 use self::draft::Cluster;
@@ -34,7 +34,6 @@ use crate::versions;
 /// Review the manifest, and give it to `seedbed up`, or to a seed and then run
 /// `seedbed deliver`.
 #[derive(Args)]
-#[command(group(ArgGroup::new("api").args(["virtual_ip", "endpoint"]).multiple(true)))]
 pub(super) struct Init {
     /// Control-plane machines: host, user@host or aliases of your SSH configuration. Of an even number, the last is a spare.
     #[arg(value_name = "HOST", required = true)]
@@ -44,7 +43,8 @@ pub(super) struct Init {
     #[arg(long = "worker", value_name = "HOST")]
     workers: Vec<String>,
 
-    /// A free address in the machines' network, which they share for the API.
+    /// A free address in the machines' network, which they share for the API. Without this or --endpoint, every machine
+    /// forwards to the API servers by itself, which works in any network.
     #[arg(long, value_name = "ADDRESS")]
     virtual_ip: Option<IpAddr>,
 
@@ -104,9 +104,6 @@ fn version(text: &str) -> Result<KubeVersion, String> {
 }
 
 pub(super) async fn init(args: Init, out: &mut impl Write) -> Result<(), Box<dyn Error>> {
-    if args.hosts.len() > 1 && args.virtual_ip.is_none() && args.endpoint.is_none() {
-        return Err("several machines need one address for their API; give --virtual-ip, or --endpoint for a load balancer".into());
-    }
     let plugin = Plugin::read(&args.cni)?;
     let host = |destination: &String| Host {
         name: destination.clone(),

@@ -10,6 +10,7 @@ mod serving;
 mod spec;
 mod text;
 
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::io::Write;
 use std::path::PathBuf;
@@ -28,10 +29,11 @@ use super::manifest::title;
 use super::output::{Answer, Output, Text, Tone};
 use super::seed::{self, Owner};
 use super::{diff, manifest};
-use crate::crd::NodePool;
+use crate::crd::{MachineConfig, NodePool};
 use crate::domain::show;
 use crate::objects::kept::Keyed;
 use crate::resolve::control_plane::Resolved;
+use crate::resolve::fields::newer_programs;
 use crate::runtime::clock::Clock;
 use crate::versions::{KUBELETS_BEHIND, images};
 
@@ -82,15 +84,34 @@ pub(super) async fn plan(args: Plan, out: &mut impl Write) -> Result<ExitCode, B
     let read = async || {
         let owner = seed::owner_of_machines(&client, &namespace, name).await?;
         let pool: Option<Arc<NodePool>> = seed::find(&client, &namespace, name).await?;
+        let mut configs = Vec::from_iter(pool.iter().map(|it| &it.spec.machine_config));
+        if let Some(Owner::ControlPlane(object)) = &owner {
+            configs.push(&object.spec.machine_config);
+        }
+        let newer = newer(configs);
         let owner = owner.map(|owner| match owner {
             Owner::ControlPlane(object) => View::from(&*object),
             Owner::EtcdCluster(object) => View::from(&*object),
         });
         let views = owner.into_iter().chain(pool.as_deref().map(View::from));
         let answer = answer(&views.collect::<Vec<_>>());
-        Ok(answer.ok_or_else(|| seed::nothing(name, &namespace))?)
+        let mut answer = answer.ok_or_else(|| seed::nothing(name, &namespace))?;
+        answer.text.push(&newer);
+        Ok(answer)
     };
     args.output.show(args.watch, read, out).await
+}
+
+/// A line for each program of which Seedbed knows a newer release.
+fn newer<'a>(configs: impl IntoIterator<Item = &'a Option<MachineConfig>>) -> String {
+    let notes = configs
+        .into_iter()
+        .flat_map(|config| newer_programs(config.as_ref()));
+    notes
+        .map(|note| note + "\n")
+        .collect::<BTreeSet<_>>()
+        .into_iter()
+        .collect()
 }
 
 /// `None` without any object.
@@ -147,6 +168,13 @@ async fn of_manifest(args: &Plan) -> Result<Answer, Box<dyn Error>> {
         return Err(why.into());
     };
     answer.text.push(&later);
+    let of_pools = new.node_pools.iter().map(|it| &it.spec.machine_config);
+    answer.text.push(&newer(
+        new.control_planes
+            .iter()
+            .map(|it| &it.spec.machine_config)
+            .chain(of_pools),
+    ));
     answer.data["upgrade"] = json!(later.trim_end());
     Ok(answer)
 }

@@ -6,35 +6,76 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{LazyLock, OnceLock};
+use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use futures::future::select_ok;
 use http::Uri;
 use ipnet::IpNet;
 use kube::Config;
 use kube::config::{Cluster, InferConfigError, Kubeconfig};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
+use tokio::net::TcpStream;
 
 use super::client::server_url;
 
-static CHOSEN: OnceLock<Config> = OnceLock::new();
+static CHOSEN: OnceLock<(Config, Vec<Uri>)> = OnceLock::new();
 
 /// Makes this the answer of [`infer`]. Like `KUBECONFIG`, flags that choose a cluster hold for the whole process.
-pub(crate) fn choose(config: Config) {
-    CHOSEN.get_or_init(|| config);
+pub(crate) fn choose(chosen: (Config, Vec<Uri>)) {
+    CHOSEN.get_or_init(|| chosen);
 }
 
 /// The configuration that was chosen, or that of the current kubeconfig, or else that of the pod.
 pub(crate) async fn infer() -> Result<Config, InferConfigError> {
-    if let Some(chosen) = CHOSEN.get() {
-        return Ok(chosen.clone());
-    }
-    match read().ok().as_ref().and_then(config) {
-        Some(config) => Ok(config),
+    let found = CHOSEN.get().cloned().or_else(|| with_others(&read().ok()?));
+    match found {
+        Some((config, others)) => Ok(reachable(config, others).await),
         // kube tries the pod's service account, and says what is wrong with both.
         None => Config::infer().await,
     }
+}
+
+/// The configuration of the current context, and the other servers of its cluster, as Seedbed lists them for `nodeLocal`.
+pub(crate) fn with_others(kubeconfig: &Kubeconfig) -> Option<(Config, Vec<Uri>)> {
+    let current = kubeconfig
+        .contexts
+        .iter()
+        .find(|it| Some(&it.name) == kubeconfig.current_context.as_ref())?;
+    let (config, prefix) = (
+        config(kubeconfig)?,
+        format!("{}-", current.context.as_ref()?.cluster),
+    );
+    let named = kubeconfig
+        .clusters
+        .iter()
+        .filter(|it| it.name.starts_with(&prefix));
+    let same = named
+        .filter_map(|it| it.cluster.as_ref())
+        .filter(|it| config.root_cert.is_some() && certificate_authorities(it) == config.root_cert);
+    let others = same
+        .filter_map(|it| it.server.as_ref()?.parse().ok())
+        .collect();
+    Some((config, others))
+}
+
+/// Takes one of the `others` if the server of a configuration accepts no connection.
+async fn reachable(mut config: Config, others: Vec<Uri>) -> Config {
+    let listens = async |url: Uri| {
+        let connected = TcpStream::connect(url.authority().ok_or(())?.as_str().to_owned());
+        let connected = tokio::time::timeout(Duration::from_secs(2), connected).await;
+        matches!(connected, Ok(Ok(_))).then_some(url).ok_or(())
+    };
+    if !others.is_empty()
+        && config.proxy_url.is_none()
+        && listens(config.cluster_url.clone()).await.is_err()
+        && let Ok((url, _)) = select_ok(others.into_iter().map(|url| Box::pin(listens(url)))).await
+    {
+        config.cluster_url = url;
+    }
+    config
 }
 
 /// The files of `$KUBECONFIG` merged as kubectl does, which skips those that are missing and takes an empty context for none.

@@ -15,6 +15,8 @@ use crate::pki::{KeyPair, secret_names};
 pub(crate) struct Access {
     cluster: String,
     server: String,
+    /// Names and URLs of the other servers.
+    others: Vec<(String, String)>,
     pub ca_pem: String,
     pub user: String,
     pub identity: KeyPair,
@@ -26,6 +28,7 @@ impl Access {
         Self {
             cluster: String::new(),
             server: String::new(),
+            others: Vec::new(),
             ca_pem: ca_pem.to_owned(),
             user: String::new(),
             identity: identity.clone(),
@@ -35,12 +38,17 @@ impl Access {
     pub(crate) fn parse(text: &[u8]) -> Option<Self> {
         let mut kubeconfig =
             kube::config::Kubeconfig::from_yaml(std::str::from_utf8(text).ok()?).ok()?;
-        let (cluster, user) = (kubeconfig.clusters.pop()?, kubeconfig.auth_infos.pop()?);
+        // kubectl sorts them when it writes the file. The name of each other one begins with that of the cluster.
+        kubeconfig.clusters.sort_by(|a, b| a.name.cmp(&b.name));
+        let mut clusters = kubeconfig.clusters.into_iter();
+        let (cluster, user) = (clusters.next()?, kubeconfig.auth_infos.pop()?);
+        let others = clusters.filter_map(|other| Some((other.name, other.cluster?.server?)));
         let (server, identity) = (cluster.cluster?, user.auth_info?);
         let pem = |text: &str| String::from_utf8(STANDARD.decode(text).ok()?).ok();
         Some(Self {
             cluster: cluster.name,
             server: server.server?,
+            others: others.collect(),
             ca_pem: pem(&server.certificate_authority_data?)?,
             user: user.name,
             identity: KeyPair {
@@ -61,13 +69,14 @@ impl Access {
     }
 
     pub(crate) fn text(&self) -> Result<String, manifests::ManifestError> {
-        manifests::kubeconfig(&manifests::Kubeconfig {
+        let parts = manifests::Kubeconfig {
             cluster: &self.cluster,
             server: &self.server,
             ca: KubeconfigCa::Embedded(&self.ca_pem),
             user: &self.user,
             client: KubeconfigClient::Embedded(&self.identity),
-        })
+        };
+        manifests::kubeconfig_with(&parts, &self.others)
     }
 }
 

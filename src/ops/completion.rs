@@ -60,10 +60,8 @@ pub(crate) async fn set_up(
             return Ok(());
         }
         done.extend(targets.iter().map(|target| target.host.name.clone()));
-        site.ssh
-            .connect_all(targets.iter().map(|target| &target.host))
+        site.keep_reachable(&mut targets, |target| &target.host)
             .await;
-        targets.retain(|target| !site.is_away(&target.host));
         Delivery::check(&site.ssh, &targets, options)
             .await?
             .run()

@@ -41,7 +41,10 @@ impl From<InferConfigError> for ConnectError {
     }
 }
 
-pub(crate) fn load(file: Option<&Path>, context: Option<String>) -> Result<kube::Config, String> {
+pub(crate) fn load(
+    file: Option<&Path>,
+    context: Option<String>,
+) -> Result<(kube::Config, Vec<http::Uri>), String> {
     let read = file.map_or_else(kubeconfig::read, Kubeconfig::read_from);
     let mut read = read.map_err(|error| match error {
         KubeconfigError::ReadConfig(why, file) => {
@@ -63,7 +66,7 @@ pub(crate) fn load(file: Option<&Path>, context: Option<String>) -> Result<kube:
         return Err(format!("the kubeconfig has no context {shown} ({known})"));
     }
     read.current_context = Some(name);
-    kubeconfig::config(&read).ok_or_else(|| {
+    kubeconfig::with_others(&read).ok_or_else(|| {
         format!("context {shown} has no cluster, or its server, CA or proxy cannot be read")
     })
 }

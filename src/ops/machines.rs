@@ -223,7 +223,7 @@ fn node_pool(
     agents: Option<&impl Credentials>,
     token: Option<&Token>,
 ) -> Result<Rendered, RenderError> {
-    let server = of.cluster.public_endpoint();
+    let server = of.cluster.node_endpoint();
     let restart = of.rollout.strategy == RolloutStrategy::InPlace;
     let ca_pem = &cluster.ca.certificate_pem;
     let wanted: BTreeMap<_, _> = of_node_pool(of.listed()).machines.into_iter().collect();

@@ -18,9 +18,11 @@ use crate::domain::{ControlPlane, HostPort, elements};
 use crate::machine::proxy;
 use crate::objects::names;
 use crate::ops::cluster::Cluster;
+use crate::ops::files::FileError;
 use crate::ops::state::State;
 use crate::ops::wait::Wait;
 use crate::reporter::say;
+use crate::resolve::control_plane::endpoint::{Endpoints, for_nodes};
 use crate::yaml;
 
 /// Name and namespace of the Helm release.
@@ -31,10 +33,13 @@ const VERSION: &str = "app.kubernetes.io/version";
 /// On the namespace: the time of the commit that the operator was built from.
 const COMMITTED: &str = "seedbed.dev/committed";
 
+#[derive(Clone)]
 pub(crate) struct Operator<'a> {
     control_plane: &'a ControlPlane,
     program: &'a Program,
     dns_policy: &'static str,
+    /// Where it reaches the API.
+    endpoint: HostPort,
 }
 
 /// How the operator in a cluster compares with this one.
@@ -70,6 +75,16 @@ impl<'a> Operator<'a> {
             control_plane,
             program,
             dns_policy,
+            endpoint: for_nodes(&Endpoints::of(object).wanted),
+        }
+    }
+
+    /// The same with the endpoint that the clients of a running cluster have. That of the manifest may be wrong.
+    pub(crate) fn of_running(&self, stored: Option<&crd::ControlPlane>) -> Self {
+        let published = stored.map(|stored| for_nodes(&Endpoints::of(stored).published));
+        Self {
+            endpoint: published.unwrap_or_else(|| self.endpoint.clone()),
+            ..self.clone()
         }
     }
 
@@ -117,20 +132,15 @@ impl<'a> Operator<'a> {
         Ok(objects)
     }
 
-    fn endpoint(&self) -> HostPort {
-        let machine = || self.control_plane.machines[0].api_endpoint();
-        self.control_plane.endpoint.clone().unwrap_or_else(machine)
-    }
-
     /// All of these are names, addresses or numbers that `resolve` has checked, and stand in quotes.
     fn filled(&self, text: &str) -> String {
-        let HostPort { host, port } = self.endpoint();
+        let HostPort { host, port } = &self.endpoint;
         let tag = self.program.image.rsplit(':').next().unwrap_or_default();
         let replicas = self.control_plane.machines.len().min(2);
         text.replace("replicas: 2", &format!("replicas: {replicas}"))
             .replace("61234", &port.to_string())
             .replace("the-tag", tag)
-            .replace("the.host", &host)
+            .replace("the.host", host)
             .replace("namespace: the-namespace", "namespace: \"the-namespace\"")
             .replace("the-namespace", &self.control_plane.namespace)
     }
@@ -176,6 +186,10 @@ impl<'a> Operator<'a> {
         Ok(cluster.wait(RELEASE, look).await?)
     }
 
+    pub(crate) fn save_values(&self, state: &State) -> Result<(), FileError> {
+        state.write("values.yaml", self.values().as_bytes())
+    }
+
     /// Makes the namespaces and the definitions, and saves the values. The machines have the image by now.
     pub(crate) async fn prepare(
         &self,
@@ -183,7 +197,7 @@ impl<'a> Operator<'a> {
         state: &State,
     ) -> Result<(), Box<dyn Error>> {
         say(RELEASE, &format!("installing {}", self.program.image));
-        state.write("values.yaml", self.values().as_bytes())?;
+        self.save_values(state)?;
         let namespace = |name: &str, labels: Value| json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels}});
         // Its pods are in the machines' network.
         let privileged = json!({"pod-security.kubernetes.io/enforce": "privileged"});

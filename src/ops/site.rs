@@ -109,6 +109,12 @@ impl Site {
         !self.servers().contains(host) && self.ssh.has_tried(at) && self.ssh.connected(at).is_none()
     }
 
+    /// Connects to the machines of these items, and drops the items of workers that are away.
+    pub(crate) async fn keep_reachable<T>(&self, items: &mut Vec<T>, host: impl Fn(&T) -> &Host) {
+        self.ssh.connect_all(items.iter().map(&host)).await;
+        items.retain(|item| !self.is_away(host(item)));
+    }
+
     pub(crate) fn identities(&self) -> Result<&Identities> {
         if let Some(read) = self.identities.get() {
             return Ok(read);

@@ -148,16 +148,12 @@ impl Up<'_> {
     }
 
     async fn update(&self, objects: Objects) -> Result<()> {
-        let Self {
-            site,
-            request,
-            operator,
-            ..
-        } = self;
+        let Self { site, request, .. } = self;
         let access = site.access().await?;
         let cluster = site.cluster(&access).await?;
-        let installed = operator.installed(&cluster).await?;
         let (stored, pools) = self.stored(&cluster).await?;
+        let operator = self.operator.of_running(stored.as_ref());
+        let installed = operator.installed(&cluster).await?;
         let review = stored
             .map(|stored| review::review(&site.manifest, &stored, &pools))
             .unwrap_or_default();
@@ -184,14 +180,20 @@ impl Up<'_> {
         site.state
             .add_recipients(request.recipients, &site.manifest)?;
         step("bring the image", self.bring_image(installed, &pools)).await?;
+        // First, because an earlier one would give clients a new endpoint without a proof.
         if installed == Installed::Outdated {
             step("define the kinds", operator.prepare(&cluster, &site.state)).await?;
-        }
-        step("apply the manifest", cluster.apply_manifest(&site.manifest)).await?;
-        if installed == Installed::Outdated {
             step("install the operator", operator.install(&cluster)).await?;
         }
-        self.complete(&cluster, BTreeSet::new()).await
+        step("apply the manifest", cluster.apply_manifest(&site.manifest)).await?;
+        self.complete(&cluster, BTreeSet::new()).await?;
+        if installed != Installed::Kept
+            && self.operator.installed(&cluster).await? == Installed::Outdated
+        {
+            self.operator.save_values(&site.state)?;
+            step("move the operator", self.operator.install(&cluster)).await?;
+        }
+        Ok(())
     }
 
     async fn complete(&self, cluster: &Cluster<'_>, founders: BTreeSet<String>) -> Result<()> {
@@ -272,14 +274,9 @@ impl Up<'_> {
         }
         let mut targets = Preflight::new(site, objects, Some(ca_pem), false)?.targets;
         targets.retain(|target| added.contains(&target.host.name));
-        site.ssh
-            .connect_all(
-                site.servers()
-                    .iter()
-                    .chain(targets.iter().map(|target| &target.host)),
-            )
+        site.ssh.connect_all(site.servers().iter()).await;
+        site.keep_reachable(&mut targets, |target| &target.host)
             .await;
-        targets.retain(|target| !site.is_away(&target.host));
         let checked = Delivery::check(&site.ssh, &targets, self.request.options).await?;
         if self.request.run == Run::Dry {
             checked.describe();
@@ -298,10 +295,8 @@ impl Up<'_> {
         }
         let awaited = async |client| completion::awaited(&client, site, &BTreeSet::new()).await;
         let mut targets = cluster.wait(site.name(), awaited).await?;
-        site.ssh
-            .connect_all(targets.iter().map(|target| &target.host))
+        site.keep_reachable(&mut targets, |target| &target.host)
             .await;
-        targets.retain(|target| !site.is_away(&target.host));
         Delivery::check(&site.ssh, &targets, self.request.options)
             .await?
             .describe();
@@ -324,8 +319,7 @@ impl Up<'_> {
             installed == Installed::Outdated
                 || (installed == Installed::Same && lagging.contains(&*host.name))
         });
-        site.ssh.connect_all(hosts.iter()).await;
-        hosts.retain(|host| !site.is_away(host));
+        site.keep_reachable(&mut hosts, |host| host).await;
         Ok(deliver::bring_image(&site.ssh, &hosts, self.program).await?)
     }
 }

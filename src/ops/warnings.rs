@@ -21,16 +21,9 @@ pub(crate) const KUBELET: (&str, &str) = ("spec.kubelet.config", "KubeletConfigu
 /// The same for kube-proxy.
 pub(crate) const KUBE_PROXY: (&str, &str) = ("spec.kubeProxy.config", "KubeProxyConfiguration");
 
-/// For a ControlPlane without an endpoint.
-pub(crate) const NO_ENDPOINT: &str = "spec.endpoint: is not set and cannot be added later, so this control plane can never \
-                                      have a second machine; to keep that open, give a DNS name or virtual IP";
-
 /// The warnings about a control plane with these rendered machines.
 pub(crate) fn warnings(control_plane: &ControlPlane, machines: &[&MachineSpec]) -> Vec<String> {
     let mut found = Vec::new();
-    if control_plane.endpoint.is_none() {
-        found.push(NO_ENDPOINT.to_owned());
-    }
     let newer = newer_patch_note(control_plane.version);
     found.extend(newer.map(|note| format!("spec.version: {note}")));
     let components = [

@@ -12,7 +12,9 @@ use super::routes::{self, File, Mirror};
 use super::server::Server;
 use crate::deliver::READ_ONLY_USR;
 use crate::domain::{KubeVersion, show};
+use crate::machine::programs::Program;
 use crate::objects::names::ANNOTATION_PROTECTED;
+use crate::resolve::fields::newest_release;
 
 #[cfg(test)]
 mod tests;
@@ -70,7 +72,7 @@ pub(super) fn manifest(
         head("ControlPlane", &name),
         cluster.version
     );
-    text += &cluster.endpoint();
+    text += &cluster.endpoint(serving, &mut note);
     let count = serving.len().min(7);
     writeln!(text, "  replicas: {}", count + count % 2 - 1)?;
     cluster.list(&mut text, serving, true);
@@ -219,9 +221,20 @@ impl<'a> Cluster<'a> {
     }
 
     /// The lines of `spec.endpoint`.
-    fn endpoint(&self) -> String {
+    fn endpoint(&self, serving: &[Machine<'_>], note: &mut impl FnMut(&str, &str)) -> String {
         let shared = self.virtual_ip.map(|address| scalar(&address.to_string()));
         let virtual_ip = match (&shared, self.endpoint) {
+            (None, None) if let [first, second, ..] = serving => {
+                let advice = format!(
+                    "kubectl reaches it at {}. While that is down, use --context {}-{}; or set endpoint.host to a DNS name for all servers",
+                    first.name, self.name, second.name
+                );
+                note(self.name, &advice);
+                format!(
+                    "host: {}\n    nodeLocal: {{}}",
+                    scalar(&first.address.addr().to_string())
+                )
+            }
             (None, None) => return String::new(),
             (None, Some(host)) => return format!("  endpoint:\n    host: {}\n", scalar(host)),
             (Some(address), None) => format!("host: {address}\n    virtualIP: {{}}"),
@@ -304,7 +317,15 @@ fn settings(
     }
     text.push_str("  agent:\n    enabled: true\n  rollout:\n    strategy: InPlace\n    onDrainTimeout: Wait\n");
     text.push_str(rollout);
-    text.push_str("  machineConfig:\n    format: Script\n    installation: {}\n");
+    text.push_str("  machineConfig:\n    format: Script\n    installation:\n");
+    for program in Program::ALL {
+        let _ = writeln!(
+            text,
+            "      {}: {{version: {}}}",
+            program.field(),
+            newest_release(program)
+        );
+    }
     text.extend((!files.is_empty()).then_some("    files:\n"));
     for (path, content) in files {
         let _ = writeln!(

@@ -129,7 +129,7 @@ fn refuse(spec: &ControlPlaneSpec) -> Option<String> {
         ))
     } else if spec.endpoint.is_none() {
         Some(
-            "it wants an address that all API servers share, and this ControlPlane was created without spec.endpoint"
+            "it wants an address that all API servers share, and this ControlPlane has no spec.endpoint"
                 .to_owned(),
         )
     } else {

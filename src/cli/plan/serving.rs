@@ -124,8 +124,8 @@ fn alone(manifest: &Manifest, name: &str, release: Option<&UpgradeStep>) -> Mani
     alone.node_pools.clear();
     alone.control_planes.retain(|one| one.name_any() == name);
     if let (Some(release), Some(object)) = (release, alone.control_planes.first_mut()) {
-        let status = object.status.get_or_insert_default();
-        status.published = Some(upgrade::record(release));
+        let published = upgrade::record_of(object, release);
+        object.status.get_or_insert_default().published = Some(published);
     }
     alone
 }

@@ -3,6 +3,7 @@
 use kube::ResourceExt;
 
 use super::overview::{Backups, Pool};
+use crate::conditions::{READY, is_true};
 use crate::crd::{ComponentStatus, ControlPlaneStatus, NodePool};
 use crate::domain::NodeName;
 use crate::ops::completion::is_script;
@@ -17,6 +18,13 @@ pub(super) fn of_control_plane(view: &View) -> Vec<String> {
     let mut concerns: Vec<String> = backups
         .map(|why| format!("check its backups: {why}"))
         .collect();
+    concerns.extend(
+        view.control_plane
+            .status
+            .iter()
+            .filter(|status| is_true(&status.conditions, READY))
+            .filter_map(|status| status.endpoint_change.clone()),
+    );
     // The summary has the cause if a pod fails, or if no Node is Ready.
     let status = view.control_plane.status.as_ref();
     if let Some(status) =

@@ -111,6 +111,7 @@ fn plain() -> ControlPlaneSpec {
             host: "api.example.net".to_owned(),
             port: None,
             virtual_ip: None,
+            node_local: None,
         }),
         machines: vec![machine("plain".to_owned(), ADDRESS.to_owned())],
         ..empty()

@@ -25,7 +25,7 @@ use crate::crd::{
 use crate::domain::Problem;
 use crate::ops::input;
 use crate::ops::objects::against_schema;
-use crate::ops::warnings::{NO_ENDPOINT, is_template, templates};
+use crate::ops::warnings::{is_template, templates};
 use crate::resolve::control_plane::{Inputs, resolve};
 
 /// kubeadm's default for `bindPort`.
@@ -69,9 +69,6 @@ pub fn translate(input: &[u8], name: Option<&str>) -> Result<Translation, Import
     repeated::remove_arguments(&mut control_plane.spec, chosen_name, &mut notes);
     host_files::account_for(&mut control_plane.spec, &mut notes);
     equivalents::replace_refused(&mut control_plane.spec, &mut notes);
-    if control_plane.spec.endpoint.is_none() && control_plane.spec.machines.len() == 1 {
-        notes.push(NO_ENDPOINT.to_owned());
-    }
     let resolved = resolve(&control_plane, &Inputs::default());
     let mut problems = resolved
         .err()
@@ -225,6 +222,7 @@ fn endpoint(given: &str, machines: &[Machine]) -> Endpoint {
         host: host.trim_matches(['[', ']']).to_owned(),
         port: (!is_common).then_some(port),
         virtual_ip: None,
+        node_local: None,
     }
 }
 

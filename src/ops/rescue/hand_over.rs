@@ -24,6 +24,7 @@ use crate::ops::operator::{self, Installed, Operator, label_founder};
 use crate::ops::wait::{Wait, of_status};
 use crate::ops::{Result, completion};
 use crate::reporter::say;
+use crate::resolve::control_plane::endpoint::Endpoints;
 use crate::runtime::clock::Clock;
 use crate::workload::is_node_ready;
 
@@ -109,6 +110,14 @@ impl<'a> HandOver<'a> {
             let mut stored = api.get(name).await?;
             object.status = stored.status.take();
             versions::raise(&mut object, survey);
+            // The endpoint of the backup may be gone with its machines.
+            let mut endpoints = Endpoints::of(&object);
+            endpoints.publish_at_once();
+            object
+                .status
+                .iter_mut()
+                .flat_map(|it| &mut it.published)
+                .for_each(|it| endpoints.record_in(it));
             stored.status = object.status.take();
             api.replace_status(name, &PostParams::default(), &stored)
                 .await?;
