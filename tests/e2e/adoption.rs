@@ -293,7 +293,12 @@ fn patch(object: &str, spec: &Value) -> String {
 fn on_cluster([serving, workers]: [u8; 2], version: &str, test: impl FnOnce(&Site) -> Result<()>) {
     on_servers(serving + workers, "", |site| {
         let began = Instant::now();
-        let _balancer = by_kubeadm::cluster(site.state, &site.servers, serving.into(), version)?;
+        let _balancer = by_kubeadm::cluster(
+            site.state,
+            &site.servers,
+            [serving, workers].map(usize::from),
+            version,
+        )?;
         tell(
             "adoption",
             &format!("kubeadm is done after {:.0?}", began.elapsed()),

@@ -132,7 +132,7 @@ fn is_spread(site: &Site) -> Result<()> {
     Ok(())
 }
 
-fn is_healthy(site: &Site) -> Result<()> {
+pub fn is_healthy(site: &Site) -> Result<()> {
     block_until("a healthy cluster", MACHINES_LIMIT, || {
         let said = site.run("seedbed status prod -n clusters")?;
         ensure!(said.contains("prod is healthy"), "{said}");

@@ -66,10 +66,17 @@ fn comes_up(state: &StateDir, vm: &Vm) -> Result<()> {
         vm,
         &format!("seedbed init {SERVER} --kubernetes-version v{version}"),
     )?;
-    let installation = format!("installation: {}", vm.installation);
+    let fitted = |line: &str| match line.split_once(": {version: ") {
+        Some((field, version)) => {
+            let mut download = vm.installation[field.trim()].clone();
+            download["version"] = version.trim_end_matches('}').into();
+            format!("{field}: {download}\n")
+        }
+        None => format!("{line}\n"),
+    };
     fs::write(
         state.join("laptop/cluster.yaml"),
-        manifest.replace("installation: {}", &installation),
+        manifest.lines().map(fitted).collect::<String>(),
     )?;
     ensure!(
         vm.laptop("seedbed up -f cluster.yaml").status()?.success(),

@@ -63,15 +63,18 @@ restrict_oom_score_adj = true
 END
 
 case $(uname -m) in x86_64) arch=amd64 ;; *) arch=arm64 ;; esac
-installation=""
+# The second is for a manifest of an earlier build.
+versioned="" installation=""
 for program in containerd runc cniPlugins; do
-    installation+="\\n      $program: {template: https://$mirror/$program, sha256: {$arch: $(sha256sum <srv/mirror/$program | head -c 64)}}"
+    download="template: https://$mirror/$program, sha256: {$arch: $(sha256sum <srv/mirror/$program | head -c 64)}"
+    versioned+="s|^\\(      $program: {version: [0-9.]*\\)}|\\1, $download}|;"
+    installation+="\\n      $program: {$download}"
 done
 cat >usr/local/bin/fit-to-testbed <<END
 #!/bin/sh
 # Edits a manifest of seedbed init for servers that are containers without the internet. Usage: fit-to-testbed FILE
 sed -i -e 's|^  version: .*|  version: $(srv/mirror/kubelet --version | cut -d' ' -f2)|' \\
-    -e 's|^    installation: {}|    installation:$installation|' \\
+    -e '$versioned' -e 's|^    installation: {}|    installation:$installation|' \\
     -e 's|^      url: {}|      url: {template: https://$mirror/kubelet}|' \\
     -e 's|^  addons:|  kubeProxy:\\n    config: {conntrack: {maxPerCore: 0}}\\n&|' "\$1"
 END

@@ -54,15 +54,15 @@ kind: KubeProxyConfiguration
 conntrack: {maxPerCore: 0}
 ";
 
-/// Makes a cluster of this `version` whose control plane is on the first `serving` servers. The others are workers. The laptop
-/// gets the administrators' kubeconfig as `/root/admin.conf`.
+/// Makes a cluster of this `version` whose control plane is on the first `serving` servers. The next are its `workers`. A single one
+/// has no `controlPlaneEndpoint`. The laptop gets the administrators' kubeconfig as `/root/admin.conf`.
 pub fn cluster(
     state: &StateDir,
     site: &Servers,
-    serving: usize,
+    [serving, workers]: [usize; 2],
     version: &str,
 ) -> Result<LoadBalancer> {
-    let servers = &site.servers;
+    let servers = &site.servers[..serving + workers];
     let backends: Vec<_> = (servers[..serving].iter())
         .map(|it| (it.name().to_owned(), it.address()))
         .collect();
@@ -122,7 +122,7 @@ pub fn cluster(
             ))
         })?;
     }
-    wait_for_pods(site, serving)?;
+    wait_for_pods(site, serving, servers.len())?;
     Ok(balancer)
 }
 
@@ -140,7 +140,7 @@ fn go_back_to_containerd_1(server: &Machine) -> Result<()> {
 }
 
 /// Waits until all pods are ready, and have the edits.
-fn wait_for_pods(site: &Servers, serving: usize) -> Result<()> {
+fn wait_for_pods(site: &Servers, serving: usize, nodes: usize) -> Result<()> {
     block_until("all pods", LIMIT, || {
         let pods = |output| {
             site.laptop.shell_output(&format!(
@@ -151,7 +151,7 @@ fn wait_for_pods(site: &Servers, serving: usize) -> Result<()> {
         let has_edits =
             whole.matches("- --v=1").count() == serving && whole.contains("gc-threshold=100");
         ensure!(
-            has_edits && list.matches(" 1/1 ").count() == 4 * serving + site.servers.len() + 2,
+            has_edits && list.matches(" 1/1 ").count() == 4 * serving + nodes + 2,
             "{list}"
         );
         Ok(())
@@ -165,8 +165,12 @@ fn write_files(server: &Machine, index: usize, serving: usize, version: &str) ->
     let address = format!("10.0.0.{}", 11 + index);
     let local =
         format!("certificateKey: '{key}', localAPIEndpoint: {{advertiseAddress: {address}}}");
+    let (endpoint, shared) = match serving {
+        1 => (Ipv4Addr::new(10, 0, 0, 11), String::new()),
+        _ => (ENDPOINT, format!("controlPlaneEndpoint: {ENDPOINT}:6443\n")),
+    };
     let discovery = format!(
-        "kind: JoinConfiguration, discovery: {{bootstrapToken: {{apiServerEndpoint: '{ENDPOINT}:6443', token: {token}, unsafeSkipCAVerification: true}}}}"
+        "kind: JoinConfiguration, discovery: {{bootstrapToken: {{apiServerEndpoint: '{endpoint}:6443', token: {token}, unsafeSkipCAVerification: true}}}}"
     );
     let own = match index {
         0 => format!("kind: InitConfiguration, bootstrapTokens: [{{token: {token}}}], {local}"),
@@ -185,7 +189,7 @@ fn write_files(server: &Machine, index: usize, serving: usize, version: &str) ->
     if index == 0 {
         config += &format!(
             "---\napiVersion: kubeadm.k8s.io/v1beta4\nkind: ClusterConfiguration\nkubernetesVersion: {version}\n\
-                 controlPlaneEndpoint: {ENDPOINT}:6443\n{CLUSTER}"
+                 {shared}{CLUSTER}"
         );
     }
     let network = format!(

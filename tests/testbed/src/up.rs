@@ -52,7 +52,8 @@ pub fn servers(name: &str, count: u8, by_kubeadm: bool) -> Result<()> {
         if by_kubeadm {
             let version = format!("v{}", Component::Kubernetes.version()?);
             let serving = if count < 3 { 1 } else { 3 };
-            by_kubeadm::cluster(&state, &servers, serving, &version)?;
+            let workers = servers.servers.len() - serving;
+            by_kubeadm::cluster(&state, &servers, [serving, workers], &version)?;
         }
         Ok(())
     })

@@ -36,8 +36,8 @@ pub struct Vm {
     root: PathBuf,
     namespace: String,
     qemu: Option<Process>,
-    /// `spec.machineConfig.installation` for the programs that can be had here, in JSON.
-    pub installation: String,
+    /// `spec.machineConfig.installation` for the programs that can be had here.
+    pub installation: serde_json::Value,
     _registry: Process,
     _downloads: Mirror,
 }
@@ -162,7 +162,11 @@ fn furnish_laptop(state: &StateDir, root: &Path, seedbed: &Path) -> Result<()> {
 }
 
 /// The kubelet is at its official URL. The others need a `template`, because the checksums are not the official ones.
-fn serve_downloads(root: &Path, namespace: &str, folder: &Path) -> Result<(Mirror, String)> {
+fn serve_downloads(
+    root: &Path,
+    namespace: &str,
+    folder: &Path,
+) -> Result<(Mirror, serde_json::Value)> {
     let (mut files, mut installation) = (BTreeMap::new(), serde_json::json!({}));
     for name in ["containerd", "runc", "cniPlugins", "kubelet"] {
         let content = Bytes::from(fs::read(folder.join(name))?);
@@ -182,7 +186,7 @@ fn serve_downloads(root: &Path, namespace: &str, folder: &Path) -> Result<(Mirro
     };
     let names = ["dl.k8s.io", "downloads.test"].map(str::to_owned).into();
     let mirror = Mirror::of_files(files, ca, names, Some(namespace), (DOWNLOADS, 443).into())?;
-    Ok((mirror, installation.to_string()))
+    Ok((mirror, installation))
 }
 
 fn serve_images(

@@ -13,7 +13,7 @@ pub fn measure(report: &mut Report) -> Result<()> {
     let state = StateDir::for_test("bench")?;
     up::until_interrupted(&state, || {
         let servers = Servers::start(&state, 3)?;
-        let _balancer = by_kubeadm::cluster(&state, &servers, 3, minimal::VERSION)?;
+        let _balancer = by_kubeadm::cluster(&state, &servers, [3, 0], minimal::VERSION)?;
         let began = Instant::now();
         let run = |line: &str| {
             servers

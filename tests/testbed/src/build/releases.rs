@@ -1,6 +1,7 @@
-//! Builds other releases of Kubernetes than the testbed's own.
+//! Builds other releases of Kubernetes and containerd than the testbed's own.
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use anyhow::{Context, Result};
 
@@ -47,6 +48,42 @@ pub fn kubelet_called(version: &str) -> Result<PathBuf> {
         std::fs::rename(&fresh, &built)?;
     }
     Ok(built)
+}
+
+/// The path of an archive with any release of containerd, packed as its makers do.
+pub fn containerd_of(version: &str) -> Result<PathBuf> {
+    let (folder, containerd) = (
+        folder_of(&format!("containerd-{version}"))?,
+        Component::Containerd,
+    );
+    let _lock = cache::lock(&folder.join("lock"), &format!("build containerd {version}"))?;
+    let archive = folder.join("containerd.tar.gz");
+    if !archive.exists() {
+        let module = format!(
+            "module seedbed.dev/testbed/release\n\ngo 1.26.3\n\nrequire {} v{version}\n",
+            containerd.module()
+        );
+        std::fs::write(folder.join("go.mod"), module)?;
+        let mut go = go_build(
+            &folder,
+            &containerd.linker_flags(version)?,
+            &folder.join("bin/"),
+        );
+        go.arg("-mod=mod")
+            .args(containerd.binaries().iter().map(|(_, package)| package));
+        progress::run(
+            &format!("build containerd {version}"),
+            &go,
+            &folder.join("build.log"),
+        )?;
+        let mut pack = Command::new("sh");
+        pack.args([
+            "-ec",
+            "tar -cf - bin | gzip -1 >new && mv new containerd.tar.gz",
+        ]);
+        progress::output(pack.current_dir(&folder))?;
+    }
+    Ok(archive)
 }
 
 fn folder_of(version: &str) -> Result<PathBuf> {
