@@ -40,6 +40,8 @@ pub(crate) struct Operator<'a> {
     dns_policy: &'static str,
     /// Where it reaches the API.
     endpoint: HostPort,
+    /// How many machines it can run on.
+    machines: usize,
 }
 
 /// How the operator in a cluster compares with this one.
@@ -76,13 +78,19 @@ impl<'a> Operator<'a> {
             program,
             dns_policy,
             endpoint: for_nodes(&Endpoints::of(object).wanted),
+            machines: control_plane.machines.len(),
         }
     }
 
-    /// The same with the endpoint that the clients of a running cluster have. That of the manifest may be wrong.
+    /// The same with the endpoint and the machines that a running cluster has. Those of the manifest may be wrong, or yet to come.
     pub(crate) fn of_running(&self, stored: Option<&crd::ControlPlane>) -> Self {
         let published = stored.map(|stored| for_nodes(&Endpoints::of(stored).published));
+        let rows = stored
+            .and_then(|it| it.status.as_ref())
+            .map(|status| status.machines.iter());
+        let joined = rows.map(|rows| rows.filter(|row| row.kubelet_version.is_some()).count());
         Self {
+            machines: joined.filter(|joined| *joined > 0).unwrap_or(self.machines),
             endpoint: published.unwrap_or_else(|| self.endpoint.clone()),
             ..self.clone()
         }
@@ -136,7 +144,7 @@ impl<'a> Operator<'a> {
     fn filled(&self, text: &str) -> String {
         let HostPort { host, port } = &self.endpoint;
         let tag = self.program.image.rsplit(':').next().unwrap_or_default();
-        let replicas = self.control_plane.machines.len().min(2);
+        let replicas = self.machines.min(2);
         text.replace("replicas: 2", &format!("replicas: {replicas}"))
             .replace("61234", &port.to_string())
             .replace("the-tag", tag)
