@@ -144,7 +144,10 @@ pub fn refusing(agents: &Accounts, attempts: &Attempts) -> Vec<Cause> {
     let refusing = attempts.iter().filter_map(|(machine, attempt)| {
         let account = agents.get(machine)?.as_ref().ok()?;
         let lacks = !account.lacking.is_empty();
-        let why = attempt.refused.as_ref().filter(|_| lacks)?;
+        // New certificates go before an agent whose trial has begun, and were not what it has refused.
+        let is_about_them =
+            |why: &&String| lacks && (lacks_agent(account) || !why.contains("agent.image"));
+        let why = attempt.refused.as_ref().filter(is_about_them)?;
         let what = match lacks_agent(account) {
             true => "a new agent",
             false => "new certificates",
