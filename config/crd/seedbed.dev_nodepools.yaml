@@ -369,6 +369,11 @@ spec:
                             x-kubernetes-validations:
                             - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
                               rule: self.matches('^https://[!-~]+$')
+                          version:
+                            description: "The release that agents keep installed, such as `2.3.4`. Needs `sha256` unless Seedbed knows it. Default: the program is\ninstalled once, and never changed."
+                            maxLength: 32
+                            minLength: 1
+                            type: string
                         type: object
                       containerd:
                         description: "containerd: an archive with the directory `bin`."
@@ -392,6 +397,11 @@ spec:
                             x-kubernetes-validations:
                             - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
                               rule: self.matches('^https://[!-~]+$')
+                          version:
+                            description: "The release that agents keep installed, such as `2.3.4`. Needs `sha256` unless Seedbed knows it. Default: the program is\ninstalled once, and never changed."
+                            maxLength: 32
+                            minLength: 1
+                            type: string
                         type: object
                       runc:
                         description: "runc: the binary."
@@ -415,6 +425,11 @@ spec:
                             x-kubernetes-validations:
                             - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
                               rule: self.matches('^https://[!-~]+$')
+                          version:
+                            description: "The release that agents keep installed, such as `2.3.4`. Needs `sha256` unless Seedbed knows it. Default: the program is\ninstalled once, and never changed."
+                            maxLength: 32
+                            minLength: 1
+                            type: string
                         type: object
                     type: object
                   osPreparation:
@@ -909,6 +924,20 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              following:
+                description: Set once the endpoint or the keys of its cluster have changed.
+                properties:
+                  hash:
+                    description: Stands for the endpoint and the keys that this is about.
+                    maxLength: 64
+                    type: string
+                  message:
+                    description: "The first worker that lacks them, and why. Absent: all have them."
+                    maxLength: 1024
+                    type: string
+                required:
+                - hash
+                type: object
               joinedReplicas:
                 description: Machines whose Node exists.
                 format: int32

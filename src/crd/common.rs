@@ -304,6 +304,18 @@ pub struct Certificates {
     /// key that is not in the seed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_keys_on_nodes: Option<CaKeysOnNodes>,
+    /// ControlPlane only: replace CAs and keys while the cluster runs. Default: never.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rotation: Option<super::Rotation>,
+    /// ControlPlane only: give CAs whose certificates are older than this time, RFC 3339, a new life of `caValidity`, with the
+    /// same keys. `seedbed rotate --extend` sets it to now.
+    #[serde(
+        default,
+        rename = "extendCAsAfter",
+        skip_serializing_if = "Option::is_none"
+    )]
+    #[schemars(schema_with = "super::schema::time")]
+    pub extend_cas_after: Option<String>,
 }
 
 /// Key algorithms (kubeadm `encryptionAlgorithm`).

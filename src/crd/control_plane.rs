@@ -79,6 +79,7 @@ use super::{
     validation = rules::one_way("certificates.keyAlgorithm", "'ECDSA-P256'"),
     validation = rules::one_way("certificates.directory", "'/etc/kubernetes/pki'"),
     validation = rules::hardened_from_the_start(),
+    validation = rules::encryption_stays(),
     validation = rules::one_way_etcd_prefix(),
     validation = rules::backup_of_stacked_etcd(),
     validation = rules::agent_for_in_place()
@@ -154,6 +155,9 @@ pub struct ControlPlaneSpec {
     /// `<name>-sa` before the ControlPlane. Further CAs after the first certificate of a `tls.crt` are trusted, too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificates: Option<Certificates>,
+    /// Encryption at rest.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encryption: Option<super::Encryption>,
     /// Kubeadm: every file as kubeadm writes it. Standard: least-privilege files, no profiling, certificates that are
     /// renewed without a restart, and API servers that end without a failed request. Hardened: what the CIS benchmark asks
     /// for, and encrypted Secrets in etcd; cannot be turned on or off later. Default Standard.

@@ -177,6 +177,10 @@ pub struct PublishedVersions {
     /// The one before. API servers keep its host in their certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous_endpoint: Option<super::PublishedEndpoint>,
+    /// How many steps of rotations each key has made on all machines of the control plane. Workers follow these.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("maxProperties" = 16))]
+    pub keys: Option<std::collections::BTreeMap<String, i32>>,
 }
 
 /// A machine of a control plane, or of an EtcdCluster on machines of its own.
@@ -285,6 +289,9 @@ pub struct CertificatesStatus {
     #[schemars(length(max = 5))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["secretName".into()]))]
     pub adopted: Vec<AdoptedSecret>,
+    /// The rotation or extension that is requested or under way.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rotation: Option<super::RotationStatus>,
 }
 
 /// The copy of keys and ledger that outlives an object.

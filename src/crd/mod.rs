@@ -22,6 +22,7 @@ pub mod machine_config;
 pub mod node_pool;
 mod reach;
 pub mod rollout;
+mod rotation;
 #[doc(hidden)]
 pub mod rules;
 mod schema;
@@ -47,6 +48,7 @@ pub use reach::{
     VirtualIpStatus,
 };
 pub use rollout::*;
+pub use rotation::{Encryption, Rotation, RotationKey, RotationPhase, RotationStatus};
 pub use worker_rollout::*;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;

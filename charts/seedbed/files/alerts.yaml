@@ -59,11 +59,11 @@ groups:
       summary: '{{ $labels.namespace }}/{{ $labels.name }} has a certificate that expires within 14 days'
       runbook_url: https://github.com/seedbed/seedbed/blob/main/docs/monitoring.md#seedbedcertificateexpiring
   - alert: SeedbedCAExpiring
-    expr: max by (kind, namespace, name) (seedbed_object_ca_not_after_seconds{job="seedbed"}) - time() < 180 * 86400
+    expr: max by (kind, namespace, name) (seedbed_object_ca_not_after_seconds{job="seedbed"}) - time() < 365 * 86400
     for: 15m
     labels: {severity: warning}
     annotations:
-      summary: '{{ $labels.namespace }}/{{ $labels.name }} has a CA that expires within 180 days'
+      summary: '{{ $labels.namespace }}/{{ $labels.name }} has a CA that expires within a year'
       runbook_url: https://github.com/seedbed/seedbed/blob/main/docs/monitoring.md#seedbedcaexpiring
   - alert: SeedbedBackupStale
     expr: max by (namespace, name) (seedbed_object_condition{job="seedbed", kind="EtcdCluster", type="BackedUp", status!="True"})

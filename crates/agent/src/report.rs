@@ -12,7 +12,7 @@ use super::disk::{place, with_ours};
 use crate::bounds::Bound;
 use crate::domain::sha256_hex;
 use crate::domain::KubeVersion;
-use crate::machine::{MachinePod, 
+use crate::machine::{keys, MachinePod, 
     BOOTSTRAP_KUBECONFIG, KUBELET_CERTIFICATE, KUBELET_CONFIG, KUBELET_FILES, ReportedFile, lasting,
 };
 use crate::pki::state::client_certificate;
@@ -69,6 +69,12 @@ pub(super) fn kubelet_files() -> impl Iterator<Item = ReportedFile> {
 pub(super) fn api_server_version() -> Option<KubeVersion> {
     let manifest = fs::read(place(Path::new(&MachinePod::ApiServer.manifest()))).ok()?;
     seedbed_core::machine::host::api_server_version(&manifest)
+}
+
+/// The steps that the keys of this machine have made.
+pub(super) fn keys() -> keys::Steps {
+    let text = fs::read(place(Path::new(keys::PATH))).unwrap_or_default();
+    serde_json::from_slice::<keys::Keys>(&text).unwrap_or_default().steps
 }
 
 /// Whether the machine has cgroup v1, and the kubelet's configuration does not accept it.

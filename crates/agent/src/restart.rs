@@ -268,7 +268,7 @@ pub(super) fn put_for_pods(settings: &Settings) -> Result<(), ChangeError> {
     };
     let paths = restart.files.iter().map(|file| &file.old.path);
     let is_due = |path: &&String| {
-        MachinePod::reading(path).is_some() && **path != MachinePod::ApiServer.manifest()
+        !MachinePod::readers(path).is_empty() && **path != MachinePod::ApiServer.manifest()
     };
     for path in paths.filter(is_due) {
         if !restart.put(path)? {

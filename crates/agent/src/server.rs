@@ -293,6 +293,7 @@ async fn get_report(
         let host = asks_boot.then(|| reboot::report(settings, is_busy, Clock::system().now()));
         let host = HostReport {
             api_server_version: report::api_server_version(),
+            keys: report::keys(),
             reach: first.max(second),
             packaged: runtime::packaged(&settings.state),
             ..host.unwrap_or_default()

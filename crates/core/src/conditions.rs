@@ -225,6 +225,8 @@ reasons! {
     EndpointChanging
     /// `spec.endpoint` does not lead to this cluster, or not for every Node. Clients keep the one before.
     EndpointUnreachable
+    /// A machine has newer keys than the seed, which has come back from an old copy. Its files are left alone.
+    KeysOutdated
 }
 
 impl Reason {

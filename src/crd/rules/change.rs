@@ -58,6 +58,19 @@ pub fn hardened_from_the_start() -> Rule {
     )
 }
 
+/// Without the keys, nobody could read what is in etcd.
+pub fn encryption_stays() -> Rule {
+    let on = |who: &str| {
+        format!(
+            "(has({who}.encryption) && has({who}.encryption.enabled) && {who}.encryption.enabled)"
+        )
+    };
+    rule(
+        format!("{} || !{}", on("self"), on("oldSelf")),
+        "encryption.enabled cannot be turned off, because Secrets in etcd are encrypted; set it to true again",
+    )
+}
+
 /// The API server's argument `etcd-prefix`, whose default may be written out. With `clusterRef`, `resolve` refuses the argument,
 /// so users must be able to remove it.
 pub fn one_way_etcd_prefix() -> Rule {

@@ -470,6 +470,11 @@ spec:
                     x-kubernetes-validations:
                     - message: directory must be an absolute path below '/' without '..' and '//', for example /srv/directory
                       rule: self.matches('^(/[^/]+)+/?$') && !self.matches('/\\.\\.?(/|$)')
+                  extendCAsAfter:
+                    description: "ControlPlane only: give CAs whose certificates are older than this time, RFC 3339, a new life of `caValidity`, with the\nsame keys. `seedbed rotate --extend` sets it to now."
+                    format: date-time
+                    maxLength: 40
+                    type: string
                   keyAlgorithm:
                     description: Algorithm of every key. Default ECDSA-P256. Immutable.
                     enum:
@@ -488,6 +493,31 @@ spec:
                     x-kubernetes-validations:
                     - message: leafValidity must be a duration of 30m to 876000h in hours, minutes and seconds such as 24h, 15m or 1h30m
                       rule: self.matches('^([0-9]{1,6}h)?([0-9]{1,8}m)?([0-9]{1,9}s)?$') && duration(self) >= duration('30m') && duration(self) <= duration('876000h')
+                  rotation:
+                    description: "ControlPlane only: replace CAs and keys while the cluster runs. Default: never."
+                    properties:
+                      after:
+                        description: "Replace keys that were made before this time, RFC 3339, once it has come. A rotation under way finishes first.\n`seedbed rotate` sets it to now."
+                        format: date-time
+                        maxLength: 40
+                        type: string
+                      keys:
+                        description: "Which keys. Default: all that the control plane has."
+                        items:
+                          description: A key that can be rotated.
+                          enum:
+                          - ClusterCA
+                          - EtcdCA
+                          - FrontProxyCA
+                          - AgentCA
+                          - ServiceAccount
+                          - Encryption
+                          type: string
+                        maxItems: 6
+                        minItems: 1
+                        type: array
+                        x-kubernetes-list-type: atomic
+                    type: object
                 type: object
               clusterName:
                 description: "Name of the cluster in kubeconfigs and `--cluster-name`. Default: the object's name. Immutable."
@@ -669,17 +699,27 @@ spec:
                     - message: "imageTag must be a tag such as 3.7.0-0: at most 128 letters, digits, '_', '.' and '-', and optionally @sha256: and a digest"
                       rule: self.matches('^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}(@sha256:[0-9a-f]{64})?$')
                 type: object
+              encryption:
+                description: Encryption at rest.
+                properties:
+                  enabled:
+                    description: "Encrypt Secrets and ConfigMaps in etcd. A running cluster needs `rollout.strategy: InPlace` for that, and its objects\nare rewritten. Default false (profile Hardened: true). Cannot be turned off."
+                    type: boolean
+                type: object
               endpoint:
                 description: "Address at which clients reach the API: a load balancer, virtual IP or DNS name (kubeadm\n`controlPlaneEndpoint`). Optional if the inventory has only one machine."
                 properties:
                   host:
-                    description: IP address or DNS name. Immutable.
+                    description: IP address or DNS name. If it changes, clients follow once every machine reaches the cluster there.
                     maxLength: 253
                     minLength: 1
                     type: string
                     x-kubernetes-validations:
                     - message: host must be a lower-case DNS name or an IP address that clients can reach, without port, for example api.example.net; for a proxy on every machine, write localhost
                       rule: "isIP(self) ? ip.isCanonical(self) && ip(self).isGlobalUnicast() : self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$') && !self.matches('^[0-9.]+$')"
+                  nodeLocal:
+                    description: "`{}`: every machine reaches the API through a forwarder of its own, and `host` is only for people. Needs agents on all."
+                    type: object
                   port:
                     description: "Port. Default: the `bindPort` that the machines have in common, 6443 if they say nothing."
                     format: int32
@@ -1248,6 +1288,11 @@ spec:
                             x-kubernetes-validations:
                             - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
                               rule: self.matches('^https://[!-~]+$')
+                          version:
+                            description: "The release that agents keep installed, such as `2.3.4`. Needs `sha256` unless Seedbed knows it. Default: the program is\ninstalled once, and never changed."
+                            maxLength: 32
+                            minLength: 1
+                            type: string
                         type: object
                       containerd:
                         description: "containerd: an archive with the directory `bin`."
@@ -1271,6 +1316,11 @@ spec:
                             x-kubernetes-validations:
                             - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
                               rule: self.matches('^https://[!-~]+$')
+                          version:
+                            description: "The release that agents keep installed, such as `2.3.4`. Needs `sha256` unless Seedbed knows it. Default: the program is\ninstalled once, and never changed."
+                            maxLength: 32
+                            minLength: 1
+                            type: string
                         type: object
                       runc:
                         description: "runc: the binary."
@@ -1294,6 +1344,11 @@ spec:
                             x-kubernetes-validations:
                             - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
                               rule: self.matches('^https://[!-~]+$')
+                          version:
+                            description: "The release that agents keep installed, such as `2.3.4`. Needs `sha256` unless Seedbed knows it. Default: the program is\ninstalled once, and never changed."
+                            maxLength: 32
+                            minLength: 1
+                            type: string
                         type: object
                     type: object
                   osPreparation:
@@ -1918,7 +1973,7 @@ spec:
             - fieldPath: .replicas
               message: replicas must not exceed the number of machines; add machines or lower replicas
               rule: self.replicas <= self.machines.size()
-            - message: endpoint is required with more than one machine; give the load balancer, virtual IP or DNS name in front of them
+            - message: "endpoint is required with more than one machine; give the load balancer, virtual IP or DNS name in front of them, or {host: FIRST_ADDRESS, nodeLocal: {}}"
               rule: self.machines.size() <= 1 || has(self.endpoint)
             - message: "machines: address must lie outside network.podCIDRs and network.serviceCIDRs (default 10.96.0.0/12); use separate ranges"
               rule: "(!(has(self.network) && has(self.network.podCIDRs)) || self.network.podCIDRs.all(c, !isCIDR(c) || self.machines.all(m, !isIP(m.address) || !cidr(c).containsIP(m.address)))) && (has(self.network) && has(self.network.serviceCIDRs) ? self.network.serviceCIDRs.all(c, !isCIDR(c) || self.machines.all(m, !isIP(m.address) || !cidr(c).containsIP(m.address))) : self.machines.all(m, !isIP(m.address) || !cidr('10.96.0.0/12').containsIP(m.address)))"
@@ -1926,8 +1981,6 @@ spec:
               rule: "!has(self.endpoint) || !isIP(self.endpoint.host) || ((!(has(self.network) && has(self.network.podCIDRs)) || self.network.podCIDRs.all(c, !isCIDR(c) || !cidr(c).containsIP(self.endpoint.host))) && (has(self.network) && has(self.network.serviceCIDRs) ? self.network.serviceCIDRs.all(c, !isCIDR(c) || !cidr(c).containsIP(self.endpoint.host)) : !cidr('10.96.0.0/12').containsIP(self.endpoint.host)))"
             - message: network.serviceCIDRs (default 10.96.0.0/12) must begin with a range of the family of every machine's address; for IPv6 machines put an IPv6 range first
               rule: "has(self.network) && has(self.network.serviceCIDRs) ? self.network.serviceCIDRs.size() == 0 || !isCIDR(self.network.serviceCIDRs[0]) || self.machines.all(m, !isIP(m.address) || ip(m.address).family() == cidr(self.network.serviceCIDRs[0]).ip().family()) : self.machines.all(m, !isIP(m.address) || ip(m.address).family() == 4)"
-            - message: "endpoint.host cannot be changed once the object exists; restore the old value. Only a new, empty cluster can differ: give it another name and other machines"
-              rule: "has(self.endpoint) && has(self.endpoint.host) ? (has(oldSelf.endpoint) && has(oldSelf.endpoint.host) ? self.endpoint.host == oldSelf.endpoint.host : self.endpoint.host == '') : !(has(oldSelf.endpoint) && has(oldSelf.endpoint.host)) || oldSelf.endpoint.host == ''"
             - message: "network.podCIDRs cannot be changed once the object exists; restore the old value. Only a new, empty cluster can differ: give it another name and other machines"
               rule: "has(self.network) && has(self.network.podCIDRs) ? (has(oldSelf.network) && has(oldSelf.network.podCIDRs) ? self.network.podCIDRs == oldSelf.network.podCIDRs : self.network.podCIDRs == []) : !(has(oldSelf.network) && has(oldSelf.network.podCIDRs)) || oldSelf.network.podCIDRs == []"
             - message: "network.serviceCIDRs cannot be changed once the object exists; restore the old value. Only a new, empty cluster can differ: give it another name and other machines"
@@ -1946,6 +1999,8 @@ spec:
               rule: "has(self.certificates) && has(self.certificates.directory) ? (has(oldSelf.certificates) && has(oldSelf.certificates.directory) ? self.certificates.directory == oldSelf.certificates.directory : self.certificates.directory == '/etc/kubernetes/pki') : !(has(oldSelf.certificates) && has(oldSelf.certificates.directory)) || oldSelf.certificates.directory == '/etc/kubernetes/pki'"
             - message: "profile Hardened cannot be turned on or off once the object exists, because it encrypts Secrets in etcd; restore the old profile. Only a new, empty cluster can differ: give it another name and other machines"
               rule: (has(self.profile) && self.profile == 'Hardened') == (has(oldSelf.profile) && oldSelf.profile == 'Hardened')
+            - message: encryption.enabled cannot be turned off, because Secrets in etcd are encrypted; set it to true again
+              rule: (has(self.encryption) && has(self.encryption.enabled) && self.encryption.enabled) || !(has(oldSelf.encryption) && has(oldSelf.encryption.enabled) && oldSelf.encryption.enabled)
             - message: "etcd-prefix in apiServer.extraArgs cannot be changed once the object exists, because API servers would find an empty cluster; restore the old value. Only a new, empty cluster can differ: give it another name and other machines"
               rule: (has(self.etcd) && has(self.etcd.clusterRef)) || !((has(self.apiServer) && has(self.apiServer.extraArgs) && self.apiServer.extraArgs.exists(a, a.name in ['etcd-prefix', 'etcd_prefix'] && a.value != '/registry')) || (has(oldSelf.apiServer) && has(oldSelf.apiServer.extraArgs) && oldSelf.apiServer.extraArgs.exists(a, a.name in ['etcd-prefix', 'etcd_prefix'] && a.value != '/registry'))) || (has(self.apiServer) && has(self.apiServer.extraArgs) && has(oldSelf.apiServer) && has(oldSelf.apiServer.extraArgs) && self.apiServer.extraArgs.map(a, a.name in ['etcd-prefix', 'etcd_prefix'], a.value) == oldSelf.apiServer.extraArgs.map(a, a.name in ['etcd-prefix', 'etcd_prefix'], a.value))
             - fieldPath: .backup
@@ -2075,6 +2130,47 @@ spec:
                     description: Which certificate that is.
                     maxLength: 253
                     type: string
+                  rotation:
+                    description: The rotation or extension that is requested or under way.
+                    properties:
+                      hash:
+                        description: "Set while it waits for a person: the value of the annotation `seedbed.dev/approve` that retires the old keys."
+                        maxLength: 64
+                        type: string
+                      keys:
+                        description: The keys that it is about.
+                        items:
+                          description: A key that can be rotated.
+                          enum:
+                          - ClusterCA
+                          - EtcdCA
+                          - FrontProxyCA
+                          - AgentCA
+                          - ServiceAccount
+                          - Encryption
+                          type: string
+                        maxItems: 6
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      message:
+                        description: What it waits for.
+                        maxLength: 4096
+                        type: string
+                      phase:
+                        description: How far it has come.
+                        enum:
+                        - Refused
+                        - Pending
+                        - Trusting
+                        - Switching
+                        - Retiring
+                        - Extending
+                        type: string
+                    required:
+                    - keys
+                    - message
+                    - phase
+                    type: object
                 type: object
               components:
                 description: kube-proxy, the DaemonSets of the network plugin, CoreDNS, and an operator that runs in this cluster.
@@ -2159,6 +2255,10 @@ spec:
               endpoint:
                 description: URL of the API.
                 maxLength: 512
+                type: string
+              endpointChange:
+                description: What a change of the endpoint waits for, or who still uses the previous one.
+                maxLength: 1024
                 type: string
               etcdCluster:
                 description: Name of the EtcdCluster.
@@ -2341,10 +2441,103 @@ spec:
               published:
                 description: Versions in the machine configs. An upgrade to a later minor version goes through those before it.
                 properties:
+                  endpoint:
+                    description: The endpoint that clients get. It follows `spec.endpoint` once that is proven to lead to this cluster.
+                    properties:
+                      host:
+                        description: IP address or DNS name.
+                        maxLength: 253
+                        type: string
+                      nodeLocal:
+                        description: As in the spec.
+                        type: object
+                      port:
+                        description: Port.
+                        format: int32
+                        maximum: 65535.0
+                        minimum: 1.0
+                        type: integer
+                      retired:
+                        description: No machine uses it any more, so its virtual IP and its forwarders have stopped.
+                        type: boolean
+                      virtualIP:
+                        description: As in the spec.
+                        properties:
+                          address:
+                            description: "A free address in the machines' network. Default: `endpoint.host`; required if that is a name."
+                            maxLength: 45
+                            minLength: 1
+                            type: string
+                            x-kubernetes-validations:
+                            - message: address must be an IP address at which others reach the machine, not an unspecified, loopback, multicast or link-local one; write it as 192.168.10.11
+                              rule: isIP(self) && ip.isCanonical(self) && ip(self).isGlobalUnicast()
+                          interface:
+                            description: "Network interface that gets it. Default: the one that has the machine's `address`."
+                            maxLength: 15
+                            minLength: 1
+                            type: string
+                            x-kubernetes-validations:
+                            - message: "interface must be a label value: letters, digits, '-', '_' and '.', beginning and ending with a letter or digit"
+                              rule: self.matches('^[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$')
+                        type: object
+                    required:
+                    - host
+                    - port
+                    type: object
                   etcdImageTag:
                     description: Tag of etcd's image, where `spec.etcd` has none.
                     maxLength: 128
                     type: string
+                  keys:
+                    additionalProperties:
+                      format: int32
+                      type: integer
+                    description: How many steps of rotations each key has made on all machines of the control plane. Workers follow these.
+                    maxProperties: 16
+                    type: object
+                  previousEndpoint:
+                    description: The one before. API servers keep its host in their certificates.
+                    properties:
+                      host:
+                        description: IP address or DNS name.
+                        maxLength: 253
+                        type: string
+                      nodeLocal:
+                        description: As in the spec.
+                        type: object
+                      port:
+                        description: Port.
+                        format: int32
+                        maximum: 65535.0
+                        minimum: 1.0
+                        type: integer
+                      retired:
+                        description: No machine uses it any more, so its virtual IP and its forwarders have stopped.
+                        type: boolean
+                      virtualIP:
+                        description: As in the spec.
+                        properties:
+                          address:
+                            description: "A free address in the machines' network. Default: `endpoint.host`; required if that is a name."
+                            maxLength: 45
+                            minLength: 1
+                            type: string
+                            x-kubernetes-validations:
+                            - message: address must be an IP address at which others reach the machine, not an unspecified, loopback, multicast or link-local one; write it as 192.168.10.11
+                              rule: isIP(self) && ip.isCanonical(self) && ip(self).isGlobalUnicast()
+                          interface:
+                            description: "Network interface that gets it. Default: the one that has the machine's `address`."
+                            maxLength: 15
+                            minLength: 1
+                            type: string
+                            x-kubernetes-validations:
+                            - message: "interface must be a label value: letters, digits, '-', '_' and '.', beginning and ending with a letter or digit"
+                              rule: self.matches('^[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$')
+                        type: object
+                    required:
+                    - host
+                    - port
+                    type: object
                   version:
                     description: Version of Kubernetes.
                     maxLength: 32

@@ -215,6 +215,11 @@ spec:
                     x-kubernetes-validations:
                     - message: directory must be an absolute path below '/' without '..' and '//', for example /srv/directory
                       rule: self.matches('^(/[^/]+)+/?$') && !self.matches('/\\.\\.?(/|$)')
+                  extendCAsAfter:
+                    description: "ControlPlane only: give CAs whose certificates are older than this time, RFC 3339, a new life of `caValidity`, with the\nsame keys. `seedbed rotate --extend` sets it to now."
+                    format: date-time
+                    maxLength: 40
+                    type: string
                   keyAlgorithm:
                     description: Algorithm of every key. Default ECDSA-P256. Immutable.
                     enum:
@@ -233,6 +238,31 @@ spec:
                     x-kubernetes-validations:
                     - message: leafValidity must be a duration of 30m to 876000h in hours, minutes and seconds such as 24h, 15m or 1h30m
                       rule: self.matches('^([0-9]{1,6}h)?([0-9]{1,8}m)?([0-9]{1,9}s)?$') && duration(self) >= duration('30m') && duration(self) <= duration('876000h')
+                  rotation:
+                    description: "ControlPlane only: replace CAs and keys while the cluster runs. Default: never."
+                    properties:
+                      after:
+                        description: "Replace keys that were made before this time, RFC 3339, once it has come. A rotation under way finishes first.\n`seedbed rotate` sets it to now."
+                        format: date-time
+                        maxLength: 40
+                        type: string
+                      keys:
+                        description: "Which keys. Default: all that the control plane has."
+                        items:
+                          description: A key that can be rotated.
+                          enum:
+                          - ClusterCA
+                          - EtcdCA
+                          - FrontProxyCA
+                          - AgentCA
+                          - ServiceAccount
+                          - Encryption
+                          type: string
+                        maxItems: 6
+                        minItems: 1
+                        type: array
+                        x-kubernetes-list-type: atomic
+                    type: object
                 type: object
               dataDir:
                 description: Data directory on the machine. Default `/var/lib/etcd`. Immutable.
@@ -546,6 +576,11 @@ spec:
                             x-kubernetes-validations:
                             - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
                               rule: self.matches('^https://[!-~]+$')
+                          version:
+                            description: "The release that agents keep installed, such as `2.3.4`. Needs `sha256` unless Seedbed knows it. Default: the program is\ninstalled once, and never changed."
+                            maxLength: 32
+                            minLength: 1
+                            type: string
                         type: object
                       containerd:
                         description: "containerd: an archive with the directory `bin`."
@@ -569,6 +604,11 @@ spec:
                             x-kubernetes-validations:
                             - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
                               rule: self.matches('^https://[!-~]+$')
+                          version:
+                            description: "The release that agents keep installed, such as `2.3.4`. Needs `sha256` unless Seedbed knows it. Default: the program is\ninstalled once, and never changed."
+                            maxLength: 32
+                            minLength: 1
+                            type: string
                         type: object
                       runc:
                         description: "runc: the binary."
@@ -592,6 +632,11 @@ spec:
                             x-kubernetes-validations:
                             - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
                               rule: self.matches('^https://[!-~]+$')
+                          version:
+                            description: "The release that agents keep installed, such as `2.3.4`. Needs `sha256` unless Seedbed knows it. Default: the program is\ninstalled once, and never changed."
+                            maxLength: 32
+                            minLength: 1
+                            type: string
                         type: object
                     type: object
                   osPreparation:

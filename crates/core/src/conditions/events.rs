@@ -112,6 +112,8 @@ events! {
     TakenBack = Normal "Restoring" on "ControlPlane, EtcdCluster"
     /// Clients get another endpoint. The note names the Nodes that cannot follow, because they have no agent.
     EndpointChanged = Normal "Publishing" on "ControlPlane"
+    /// A rotation or an extension of keys has reached its next phase, or its end.
+    KeysRotated = Normal "Rotating" on "ControlPlane"
 }
 
 /// Types of conditions that get an event when they flip.

@@ -134,7 +134,8 @@ impl Conditions {
         };
         let left = expiry.duration_since(now);
         let (valid, reason, text) = if left > EXPIRY_NOTICE {
-            let notes = ca_ends_first(expiries).into_iter().chain([adopted]);
+            let notes = ca_ends_soon(expiries, now).or_else(|| ca_ends_first(expiries));
+            let notes = notes.into_iter().chain([adopted]);
             let notes: Vec<String> = notes.filter(|note| !note.is_empty()).collect();
             (true, Reason::AsDesired, notes.join("; "))
         } else if left.is_positive() {
@@ -171,7 +172,21 @@ pub fn ca_ends_first(expiries: &BTreeMap<String, Timestamp>) -> Option<String> {
     let (cas, leaves): (Vec<_>, Vec<_>) = expiries.iter().partition(|(name, _)| is_ca(name));
     let (name, expiry) = cas.into_iter().min_by_key(|(_, expiry)| **expiry)?;
     let last = leaves.into_iter().map(|(_, expiry)| *expiry).max()?;
-    (last.duration_since(*expiry) > SignedDuration::from_hours(24)).then(|| {
-        format!("CA {name} expires at {expiry}, before other certificates; the cluster stops working then, and Seedbed cannot rotate it")
-    })
+    (last.duration_since(*expiry) > SignedDuration::from_hours(24)).then(|| ca_ends(name, *expiry))
+}
+
+/// The warning about a CA with less than a year left. Pods and kubeconfigs keep the old certificate, so this takes time.
+fn ca_ends_soon(expiries: &BTreeMap<String, Timestamp>, now: Timestamp) -> Option<String> {
+    let cas = expiries
+        .iter()
+        .filter(|(name, _)| name.rsplit('/').next() == Some(CERTIFICATE));
+    let (name, expiry) = cas.min_by_key(|(_, expiry)| **expiry)?;
+    (expiry.duration_since(now) < SignedDuration::from_hours(365 * 24))
+        .then(|| ca_ends(name, *expiry))
+}
+
+fn ca_ends(name: &str, expiry: Timestamp) -> String {
+    format!(
+        "CA {name} expires at {expiry}, and the cluster stops working then; seedbed rotate --extend gives it a new life"
+    )
 }

@@ -119,6 +119,12 @@ impl ControlPlane {
         serde_json::from_slice(&file.content).ok()
     }
 
+    /// Whether the kubelet of each of its machines talks only to the API server there.
+    #[doc(hidden)]
+    pub fn has_local_kubelets(&self) -> bool {
+        !self.is_gate_off(crate::manifests::LOCAL_MODE)
+    }
+
     /// Whether one of kubeadm's feature gates is off. All gates that change a file or an object are on by default.
     pub fn is_gate_off(&self, gate: &str) -> bool {
         self.feature_gates.get(gate) == Some(&false)

@@ -185,7 +185,11 @@ impl Wanted {
         let left = overwriting.as_ref().unwrap_or(report);
         // Most machines have all files.
         let outdated = left.outdated(&self.files);
-        let restarting = left.restarting(&outdated);
+        let mut restarting = left.restarting(&outdated);
+        let rotates = self.is_rotating(report);
+        if rotates {
+            restarting.extend(left.shared(&outdated));
+        }
         // A pod with an older manifest may still read what is to become the copy of its kubeconfig.
         let copies = outdated
             .iter()
@@ -207,7 +211,7 @@ impl Wanted {
             release: report.release.clone(),
             has_other_time: false,
             deviations,
-            lacking: left.lacking(&outdated),
+            lacking: left.lacking_for(&outdated, rotates),
             locked_out: report.locked_out(),
             expires: expires.copied(),
             restarting,

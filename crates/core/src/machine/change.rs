@@ -130,6 +130,15 @@ impl MachineReport {
     /// pod has another manifest, which may mount this path: the pod would start with a certificate that it never reloads.
     /// And `kubelet.conf` waits for the file that it names, without which the kubelet would not start.
     pub fn lacking<W: Borrow<WantedFile>>(&self, wanted: &[W]) -> Vec<LackingFile> {
+        self.lacking_for(wanted, false)
+    }
+
+    /// The same. An agent that `rotates` keys knows all files, so it gets them in one turn unless it is about to be replaced.
+    pub(super) fn lacking_for<W: Borrow<WantedFile>>(
+        &self,
+        wanted: &[W],
+        rotates: bool,
+    ) -> Vec<LackingFile> {
         let may_be_mounted = |file: &WantedFile| {
             let pod = MachinePod::reading(&file.path).filter(|_| file.impact == Impact::Nothing);
             let manifest = pod.map(MachinePod::manifest);
@@ -148,7 +157,9 @@ impl MachineReport {
             is_reloaded && !may_be_mounted(file) && !is_early(file)
         });
         let first = lacking.iter().map(LackingFile::turn).min();
-        lacking.retain(|file| Some(file.turn()) == first);
+        if !rotates || lacking.iter().any(|file| file.path == AGENT_MANIFEST) {
+            lacking.retain(|file| Some(file.turn()) == first);
+        }
         lacking
     }
 
@@ -158,6 +169,13 @@ impl MachineReport {
         self.differing(wanted, |file, is_new| {
             let is_read = Impact::Nothing < file.impact && file.impact < Impact::Machine;
             !is_new && is_read && MachinePod::reading(&file.path).is_some()
+        })
+    }
+
+    /// The keys among the `wanted` files that differ, and that all machines share.
+    pub(super) fn shared<W: Borrow<WantedFile>>(&self, wanted: &[W]) -> Vec<LackingFile> {
+        self.differing(wanted, |file, is_new| {
+            !is_new && is_shared(&file.path, file.impact)
         })
     }
 
@@ -238,6 +256,12 @@ impl MachineReport {
         });
         differing.collect()
     }
+}
+
+/// Whether static pods read this key at start. The CA of an etcd that is elsewhere is no part of a rotation.
+fn is_shared(path: &str, impact: Impact) -> bool {
+    let readers = MachinePod::readers(path);
+    MachinePod::reading(path).is_none() && readers.first().is_some_and(|pod| pod.impact() == impact)
 }
 
 /// The common part of both paths of a pair: without `.crt` or `.key`.
@@ -338,7 +362,9 @@ impl Change {
         let may_go_back = new.from.is_some();
         match (&self.restart, &self.kubelet) {
             (None, _) => impact_on(path, impact, !may_go_back) <= Impact::Reload,
-            (Some(_), None) => MachinePod::reading(path).is_some() && may_go_back,
+            (Some(_), None) => {
+                (MachinePod::reading(path).is_some() || is_shared(path, impact)) && may_go_back
+            }
             (Some(_), Some(_)) => KUBELET_FILES.contains(&path) && may_go_back,
         }
     }

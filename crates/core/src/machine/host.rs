@@ -14,7 +14,7 @@ use super::programs::{self, Program};
 use super::steps::steps_with_readers;
 use super::{
     Account, Change, DeviationKind, FileContent, Impact, KUBELET_FILES, KubeletChange, MachinePod,
-    MachineReport, MachineSpec, ReportedFile, RestartStep, Wanted, binding, json,
+    MachineReport, MachineSpec, ReportedFile, RestartStep, Wanted, binding, json, keys,
 };
 use crate::crd::{FileReader, RolloutReboot};
 use crate::domain::KubeVersion;
@@ -50,6 +50,8 @@ pub struct HostReport {
     /// The programs that its last upgrade has left alone.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub packaged: BTreeSet<Program>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub keys: keys::Steps,
 }
 
 /// What a machine finds at an address.
@@ -95,7 +97,7 @@ pub struct HostWork {
     /// What restarts for them.
     pub readers: BTreeSet<FileReader>,
     pub reboots: bool,
-    /// The agent acts on a new [`binding`], and on new [`programs`]. One of an earlier release would only write the files, and
+    /// The agent acts on a new [`binding`] or new [`keys`], and on new [`programs`]. One of an earlier release would only write the files, and
     /// refuses these fields.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub rebinds: bool,
@@ -313,9 +315,10 @@ impl Account {
         all.find(|reach| self.has_mark(&reach.mark()))
     }
 
-    /// Whether the machine has reloaded everything, and its kubelet has restarted for the present binding.
+    /// Whether the machine has reloaded everything, and its kubelet has restarted for the present binding and keys.
     pub fn has_followed(&self) -> bool {
-        let is_bound = !self.has_mark(&note_path(binding::PATH)) && !self.has_mark(binding::PATH);
+        let is_due = |path| self.has_mark(&note_path(path)) || self.has_mark(path);
+        let is_bound = !is_due(binding::PATH) && !is_due(keys::PATH);
         is_bound && self.lacking.is_empty() && self.has_reloaded() && !self.is_restarting()
     }
 
@@ -353,7 +356,9 @@ impl Account {
         };
         let written: Vec<String> = paths(DeviationKind::Changed);
         HostWork {
-            rebinds: written.iter().any(|path| path == binding::PATH),
+            rebinds: written
+                .iter()
+                .any(|path| path == binding::PATH || path == keys::PATH),
             installs: written.iter().any(|path| path == programs::PATH),
             written,
             removed: paths(DeviationKind::Foreign),

@@ -24,6 +24,8 @@ mod file;
 pub mod host;
 mod impact;
 mod json;
+#[doc(hidden)]
+pub mod keys;
 mod kubelet;
 #[doc(hidden)]
 pub mod notes;

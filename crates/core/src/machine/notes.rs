@@ -157,6 +157,16 @@ impl Wanted {
         found.map(AsRef::as_ref)
     }
 
+    /// Whether the machine has yet to make a step of a rotation.
+    pub(super) fn is_rotating(&self, report: &MachineReport) -> bool {
+        let note = self.file(&note_path(super::keys::PATH));
+        note.is_some_and(|note| {
+            !report
+                .file(&note.path)
+                .is_some_and(|now| is_same(now, note))
+        })
+    }
+
     /// Lets the notes in a report, if it has any, say what the machine lacks of its host files and commands.
     pub(super) fn compare_notes(&self, report: &MachineReport, account: &mut Account) {
         if report.file(COMMANDS).is_none() {

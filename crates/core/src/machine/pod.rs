@@ -11,6 +11,20 @@ pub const STATIC_PODS: &str = "/etc/kubernetes/manifests";
 /// read again when they change. At kubeadm's paths, there are then copies with these files embedded, for kubeadm's commands.
 pub const COMPONENT_KUBECONFIGS: &str = "/etc/kubernetes/components";
 
+/// The ends of the paths of shared keys, and who reads them at start. The first that fits counts.
+const SHARED: [(&str, &[MachinePod]); 7] = {
+    use MachinePod::{ApiServer, ControllerManager, Etcd, Scheduler};
+    [
+        ("/etcd/ca.crt", &[Etcd, ApiServer]),
+        ("/controller-manager/ca.crt", &[ControllerManager]),
+        ("/scheduler/ca.crt", &[Scheduler]),
+        ("/ca.crt", &[ApiServer, ControllerManager, Scheduler]),
+        ("/sa.pub", &[ApiServer]),
+        ("/sa.key", &[ApiServer, ControllerManager]),
+        ("/kube-apiserver/encryption.yaml", &[ApiServer]),
+    ]
+};
+
 /// A static pod. The order is that of restarts: each pod needs those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -64,6 +78,16 @@ impl MachinePod {
             | "/etc/kubernetes/kube-apiserver/authentication.yaml" => Self::ApiServer,
             _ => return Self::ALL.into_iter().find(|pod| pod.manifest() == path),
         })
+    }
+
+    /// The pods that have to restart for this file. Unlike [`Self::reading`], it knows the keys that all machines share.
+    #[doc(hidden)]
+    pub fn readers(path: &str) -> Vec<Self> {
+        let shared = SHARED.iter().find(|(end, _)| path.ends_with(end));
+        let shared = shared
+            .into_iter()
+            .flat_map(|(_, pods)| pods.iter().copied());
+        Self::reading(path).into_iter().chain(shared).collect()
     }
 
     /// The impact of its restart.

@@ -71,7 +71,12 @@ pub fn restart_steps<'a>(
     paths: impl IntoIterator<Item = &'a str>,
     has_api_server: bool,
 ) -> Vec<RestartStep> {
-    steps_of_pods(paths, &[], has_api_server)
+    let paths = paths.into_iter();
+    steps_of_pods(
+        paths.filter(|path| MachinePod::reading(path).is_some()),
+        &[],
+        has_api_server,
+    )
 }
 
 /// The same if these `readers` restart, too, whatever their manifests say.
@@ -84,13 +89,12 @@ fn steps_of_pods<'a>(
     // Whether a pod has a new manifest. The kubelet restarts it for nothing else.
     let mut pods: BTreeMap<MachinePod, bool> = readers.iter().map(|pod| (*pod, false)).collect();
     for path in paths {
-        let Some(pod) = MachinePod::reading(path) else {
-            continue;
-        };
-        let is_manifest = pod.manifest() == path;
-        *pods.entry(pod).or_default() |= is_manifest;
-        if !is_manifest {
+        let readers = MachinePod::readers(path);
+        if !readers.is_empty() && readers.iter().all(|pod| pod.manifest() != path) {
             written.push(path.to_owned());
+        }
+        for pod in readers {
+            *pods.entry(pod).or_default() |= pod.manifest() == path;
         }
     }
     let mut steps = Vec::new();
@@ -119,7 +123,9 @@ pub fn needed_steps<'a>(
     is_same: impl Fn(&str) -> bool,
     has_api_server: bool,
 ) -> Vec<RestartStep> {
-    steps_with_readers(paths, is_same, &[], has_api_server)
+    let paths = paths.into_iter();
+    let paths = paths.filter(|path| is_same(path) || MachinePod::reading(path).is_some());
+    steps_with_readers(paths, &is_same, &[], has_api_server)
 }
 
 /// The same if these `readers` of host files restart, too.

@@ -134,6 +134,9 @@ pub const ANNOTATION_SKIP_RUNTIME_CHECK: &str = "seedbed.dev/skip-runtime-check"
 /// Annotation with a host and a port: clients move to this endpoint without a proof.
 #[doc(hidden)]
 pub const ANNOTATION_ACCEPT_ENDPOINT: &str = "seedbed.dev/accept-endpoint";
+/// Annotation on a ControlPlane that manages itself: the sum of `status.published.keys` that `keys.age` has.
+#[doc(hidden)]
+pub const ANNOTATION_KEYS_SAVED: &str = "seedbed.dev/keys-saved";
 /// Annotation on an EtcdCluster: gives up this revision of etcd's store, because older disks were restored on purpose.
 pub const ANNOTATION_ACCEPT_ROLLBACK: &str = "seedbed.dev/accept-rollback";
 /// Annotation on an EtcdCluster: accepts the ID that etcd has since a snapshot was restored on purpose.

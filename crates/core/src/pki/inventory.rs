@@ -134,7 +134,7 @@ pub fn of_control_plane(control_plane: &ControlPlane) -> Result<Inventory, Inven
         cas: Ca::ALL.into_iter().filter(own).collect(),
         borrowed,
         service_account: true,
-        encryption: control_plane.profile >= Profile::Hardened,
+        encryption: crate::manifests::api_server_files::encrypts(control_plane),
         cluster_admin: true,
         machines: leaves(&control_plane.machines)?,
         external: Some(External {

@@ -87,13 +87,30 @@ pub fn issue_ca(
     now: Timestamp,
 ) -> Result<KeyPair, IssueError> {
     let key = generate(algorithm)?;
+    let params = ca_params(ca, validity, now)?;
+    pair(params, &key, &key, |params| Draft::own(&params, &key))
+}
+
+/// A second certificate for the `new` cluster CA, signed by the `old` one. Clients that only know that accept what follows from it.
+pub(super) fn bridge(
+    old: &KeyPair,
+    new: &KeyPair,
+    validity: Duration,
+    now: Timestamp,
+) -> Result<String, IssueError> {
+    let (old, key) = (Signer::load(old)?, PrivateKey::from_pem(&new.key_pem)?);
+    old.draft(ca_params(Ca::Cluster, validity, now)?, &key)?
+        .sign(&old.key)
+}
+
+fn ca_params(ca: Ca, validity: Duration, now: Timestamp) -> Result<CertificateParams, IssueError> {
     let name = ca.common_name();
     let mut params = common_params(backdated(now), now, validity)?;
     params.distinguished_name = distinguished_name(name, None)?;
     params.subject_alt_names = vec![dns_name(name)?];
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.key_usages.push(KeyUsagePurpose::KeyCertSign);
-    pair(params, &key, &key, |params| Draft::own(&params, &key))
+    Ok(params)
 }
 
 /// A new pair of keys for service-account tokens.

@@ -25,6 +25,8 @@ mod pin;
 pub mod plan;
 pub mod policy;
 pub mod problem;
+#[doc(hidden)]
+pub mod rotation;
 pub mod secret_names;
 pub mod state;
 
@@ -42,4 +44,6 @@ pub use material::{
     Authority, Ca, ClusterPki, EncryptionKeys, KeyPair, Leaf, MachinePki, ServiceAccountKeys,
     SigningRequest,
 };
+#[doc(hidden)]
+pub use pin::share_a_key;
 pub use pin::{certificate_pins, fingerprint};

@@ -20,6 +20,13 @@ pub fn certificate_pins(pem: &[u8]) -> Option<Vec<String>> {
     pins.filter(|pins| !pins.is_empty())
 }
 
+/// Whether two PEM bundles have a CA in common, even if that was extended in between.
+#[doc(hidden)]
+pub fn share_a_key(one: &str, other: &str) -> bool {
+    let [one, other] = [one, other].map(|pem| certificate_pins(pem.as_bytes()).unwrap_or_default());
+    one.iter().any(|pin| other.contains(pin))
+}
+
 /// `sha256:` and the hash of the first certificate in a PEM text, or of the first public key if there is no
 /// certificate. For a certificate, `openssl x509 -fingerprint -sha256` prints the same hash with colons.
 pub fn fingerprint(pem: &[u8]) -> Option<String> {

@@ -264,11 +264,24 @@ fn plan_leaf(
         stored.and_then(|leaves| leaves.get(&leaf)),
         &spec,
         has_sound_ca(state, spec.signer),
-        is_final(spec.signer, founded),
+        is_final(spec.signer, founded) && !state.is_rotated(&PkiSecret::Ca(spec.signer)),
         now,
     );
+    // An agent's certificate is never renewed, and expires with the CA as that was then.
+    let ca = state.cas.get(&spec.signer).and_then(|ca| ca.as_ref().ok());
+    let both = ca
+        .zip(state.leaf(machine, leaf))
+        .filter(|_| leaf == Leaf::Agent);
+    let is_extended =
+        both.is_some_and(|(ca, own)| own.certificate.not_before < ca.certificate.not_before);
     let machine = machine.clone();
     match verdict {
+        Verdict::Keep if is_extended => plan.steps.push(PkiStep::IssueLeaf {
+            machine,
+            leaf,
+            spec,
+            why: Why::Due,
+        }),
         Verdict::Keep => plan.steps.push(PkiStep::Keep { machine, leaf }),
         Verdict::Issue(why) => plan.steps.push(PkiStep::IssueLeaf {
             machine,

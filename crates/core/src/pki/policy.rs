@@ -2,7 +2,7 @@
 //!
 //! A leaf is issued again if its content has to change, or if it cannot be used. If the operator can
 //! bring new files to running machines, it is also renewed before it expires. Leaves that somebody
-//! else signs are requested ahead, because signing takes time. Rotation of CAs will belong here, too.
+//! else signs are requested ahead, because signing takes time.
 
 use std::time::Duration;
 

@@ -10,6 +10,7 @@ mod encryption;
 mod fresh;
 mod kubeconfig;
 mod requests;
+mod rotated;
 mod secrets;
 
 use std::collections::BTreeMap;
@@ -101,6 +102,7 @@ pub struct PkiState {
     pub(super) requests: BTreeMap<NodeName, BTreeMap<Leaf, SigningRequest>>,
     /// The client pair in the administrators' kubeconfig.
     pub cluster_admin: Option<Result<StoredPair, PkiProblem>>,
+    rotated: rotated::Rotated,
 }
 
 impl PkiState {
@@ -153,6 +155,7 @@ impl PkiState {
             leaves,
             requests: requests.collect(),
             cluster_admin,
+            rotated: rotated::read(secrets),
         }
     }
 
@@ -216,7 +219,7 @@ impl PkiState {
         let leaves = self.leaves.get(machine)?;
         wanted
             .into_iter()
-            .map(|leaf| Some((*leaf, leaves.get(leaf)?.as_ref().ok()?.pair.clone())))
+            .map(|leaf| Some((*leaf, self.bridged(*leaf, leaves.get(leaf)?.as_ref().ok()?))))
             .collect()
     }
 

@@ -16,7 +16,7 @@ use crate::conditions::{
 };
 use crate::crd::{
     ControlPlane, ControlPlaneStatus, EtcdCluster, EtcdClusterStatus, FailingPod, MachineStatus,
-    MemberStatus, RolloutPhase, RolloutStep, RolloutStrategy,
+    MemberStatus, RolloutPhase, RolloutStep, RolloutStrategy, RotationPhase,
 };
 use crate::domain::{NodeName, parse_go_duration, shell_word};
 use crate::objects::ledger::{has_booted, is_restored};
@@ -245,10 +245,10 @@ pub fn summary(view: &View) -> Summary {
         }
         Phase::Unseen | Phase::Paused => general,
         Phase::QuorumLost | Phase::DatabaseFull | Phase::DataCorrupt => general,
-        Phase::Ready => ready(view, general),
+        Phase::Ready => rotating(view, ready(view, general)),
         Phase::Stalled => stalled(view, general),
         Phase::Degraded => degraded(view, general),
-        Phase::Changing => changing(view),
+        Phase::Changing => rotating(view, changing(view)),
         Phase::EtcdStalled => phase.says(
             "stalled by its etcd",
             "nothing until the problem of its EtcdCluster is solved",
@@ -331,6 +331,38 @@ fn ready(view: &View, mut summary: Summary) -> Summary {
     let actions: Vec<String> = renewal(view).into_iter().chain(act).collect();
     if !actions.is_empty() {
         summary.act = actions.join("; ");
+    }
+    summary
+}
+
+/// What a phase of a rotation means, for people.
+#[doc(hidden)]
+pub fn rotation_step(phase: RotationPhase) -> &'static str {
+    match phase {
+        RotationPhase::Refused => "the rotation is refused",
+        RotationPhase::Pending => "the rotation has yet to begin",
+        RotationPhase::Trusting => "step 1 of 3: trusting the new keys",
+        RotationPhase::Switching => "step 2 of 3: switching to the new keys",
+        RotationPhase::Retiring => "step 3 of 3: retiring the old keys",
+        RotationPhase::Extending => "extending the CAs",
+    }
+}
+
+/// Adds the rotation of keys, if there is one. A cluster is ready in each of its phases.
+fn rotating(view: &View, mut summary: Summary) -> Summary {
+    let Some(rotation) = view
+        .status()
+        .and_then(|it| it.certificates.as_ref()?.rotation.as_ref())
+    else {
+        return summary;
+    };
+    let keys: Vec<&str> = rotation.keys.iter().map(|key| key.as_str()).collect();
+    summary.is = format!("{}; rotating {}", summary.is, keys.join(", "));
+    let text = format!("{}; {}", rotation_step(rotation.phase), rotation.message);
+    match rotation.hash.is_some() || rotation.phase == RotationPhase::Refused {
+        true if summary.act == "none" => summary.act = text,
+        true => summary.act = format!("{text}; {}", summary.act),
+        false => summary.next = text,
     }
     summary
 }

@@ -180,6 +180,7 @@ fn under_way(reason: Reason) -> Phase {
         | Reason::RolloutHeld
         | Reason::RestoreHeld
         | Reason::EndpointUnreachable
+        | Reason::KeysOutdated
         | Reason::RolloutFailed
         | Reason::Outdated
         | Reason::RollbackFailed

@@ -11,6 +11,7 @@ mod etcd;
 mod feature_gates;
 #[doc(hidden)]
 pub mod follow;
+mod keys;
 mod machines;
 mod network;
 mod patches;
@@ -131,6 +132,7 @@ fn resolve_for(
         arguments::check(&mut checker, control_plane);
         fields::finds_static_pods(&mut checker, &control_plane.kubelet);
         components::check_settings(&mut checker, control_plane);
+        keys::complete(&mut checker, &object.spec, control_plane);
         patches::check(&mut checker, control_plane);
     }
     let (backup, is_stacked) = (object.spec.backup.as_ref(), object.spec.has_stacked_etcd());

@@ -77,6 +77,13 @@ fn cluster(
     let inventory = fields::inventory(checker, &spec.machines, &inherited);
     only_etcd(checker, &spec.machines);
     let certificates = fields::certificates(checker, spec.certificates.as_ref());
+    if spec
+        .certificates
+        .iter()
+        .any(|it| it.rotation.is_some() || it.extend_cas_after.is_some())
+    {
+        checker.invalid("spec.certificates", "has rotation or extendCAsAfter, which only a ControlPlane with stacked etcd can do; remove it");
+    }
     no_ca_keys(checker, spec.certificates.as_ref());
     let kubelet = fields::kubelet(checker, spec.kubelet.as_ref());
     fields::finds_static_pods(checker, &kubelet);

@@ -12,9 +12,9 @@ use kube::ResourceExt;
 pub use workers::is_control_plane;
 
 use crate::crd::{self, Check};
-use crate::domain::{self, ControlPlane, Problem, show};
-use crate::machine::binding;
+use crate::domain::{self, ControlPlane, Problem, UserFile, show};
 use crate::machine::virtual_ip::FORWARDER;
+use crate::machine::{binding, keys};
 use crate::manifests::{ArgOwner, parse_go_bool, repeats, unpatched_faults, worker_clash};
 use crate::objects::names;
 use crate::resolve::fields::{Checker, ContentRef, ReferencedData, content_references};
@@ -127,6 +127,9 @@ fn node_pool(
     cluster.agent = agent;
     cluster.user_data_format = config.format;
     follow_endpoint(checker, &mut cluster);
+    cluster
+        .files
+        .extend(keys(inputs).filter(|_| cluster.agent.is_some()));
     cluster.files.extend(config.files);
     cluster.files.extend(installation);
     cluster.pre_commands = config.pre_commands;
@@ -144,6 +147,16 @@ fn node_pool(
         max_unavailable,
         server_tls_bootstrap,
     })
+}
+
+/// Workers follow a step of a rotation once all machines of the control plane have made it.
+fn keys(inputs: &Inputs<'_>) -> Option<UserFile> {
+    let published = inputs.control_plane?.status.as_ref()?.published.as_ref()?;
+    let keys = keys::Keys {
+        steps: published.keys.clone()?,
+        encrypts_with: None,
+    };
+    Some(UserFile::derived_json(keys::PATH, &keys))
 }
 
 /// Keeps those files of the control plane that workers have, too.

@@ -62,3 +62,6 @@ pub use step::PlanStep;
 pub use window::to_install;
 #[doc(hidden)]
 pub use {reimaged::only_machine, window::obstacle};
+
+#[doc(hidden)]
+pub use questions::{approval, short_hash};

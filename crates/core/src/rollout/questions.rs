@@ -3,6 +3,7 @@
 use super::facts::{Facts, Kind, Running, Serving};
 use crate::crd::{RolloutApproval, RolloutPlan, RolloutStrategy};
 use crate::domain::sha256_hex;
+use crate::machine::{binding, keys};
 use crate::membership::quorum;
 use crate::objects::names;
 
@@ -51,7 +52,8 @@ pub fn questions(facts: &Facts, plan: &RolloutPlan) -> Vec<String> {
     let settled = facts.recorded.settled_generation.or(Some(1));
     // While the only machine is down, only its files tell what it runs.
     let is_edited = |machine: &Serving| facts.is_down && !machine.edits().is_empty();
-    let is_new = |machine: &Serving| machine.is_outdated() && !is_edited(machine);
+    let is_new =
+        |machine: &Serving| machine.is_outdated() && !is_edited(machine) && !is_later_step(machine);
     let is_new = facts.machines.iter().any(is_new);
     if is_new && !is_renewal && settled == facts.generation {
         let text = "machine configs are new although nobody has changed the spec";
@@ -71,6 +73,15 @@ pub fn questions(facts: &Facts, plan: &RolloutPlan) -> Vec<String> {
         });
     }
     questions
+}
+
+/// Whether a machine gets the next step of a rotation or of a new endpoint, for which the spec has changed earlier.
+fn is_later_step(machine: &Serving) -> bool {
+    let mut steps = machine
+        .in_place
+        .iter()
+        .flat_map(|due| due.steps.iter().chain(&due.kubelet));
+    steps.any(|step| step.contains(keys::PATH) || step.contains(binding::PATH))
 }
 
 /// What a person has to approve, with the command for it; `None` if there is nothing.

@@ -7,6 +7,7 @@ use super::{SecretData, problem};
 use crate::bounds::Bound;
 use crate::pki::EncryptionKeys;
 use crate::pki::problem::{Defect, PkiProblem};
+use crate::pki::rotation::RECORD;
 use crate::pki::secret_names::ENCRYPTION_KEY;
 
 /// Reads the keys of one Secret.
@@ -15,10 +16,11 @@ use crate::pki::secret_names::ENCRYPTION_KEY;
 /// No key, too many, or one that is not 32 bytes long.
 pub fn encryption_keys(secret: &str, data: &SecretData) -> Result<EncryptionKeys, PkiProblem> {
     let limit = Bound::EncryptionKeys.limit();
-    if let Some(key) = data.keys().nth(limit) {
+    let keys = || data.iter().filter(|(name, _)| *name != RECORD);
+    if let Some((key, _)) = keys().nth(limit) {
         return Err(problem(secret, key, Defect::TooManyKeys(limit)));
     }
-    if data.is_empty() {
+    if keys().next().is_none() {
         return Err(problem(secret, ENCRYPTION_KEY, Defect::MissingKey));
     }
     let read = |(name, bytes): (&String, &ByteString)| {
@@ -26,7 +28,7 @@ pub fn encryption_keys(secret: &str, data: &SecretData) -> Result<EncryptionKeys
         let wrong = |_| problem(secret, name, Defect::KeyLength(bytes.0.len()));
         Ok((name.clone(), key.map_err(wrong)?))
     };
-    let keys = data.iter().map(read).collect::<Result<_, _>>();
+    let keys = keys().map(read).collect::<Result<_, _>>();
     keys.map(EncryptionKeys)
 }
 

@@ -57,6 +57,7 @@ pub use machine_config::{
 pub use named_files::{named_files, named_files_of_members};
 pub use node_kubelet::node_kubelet;
 pub use patches::{OF_CONTROL_PLANES, OF_ETCD_MACHINES, OF_SERVING_MACHINES, OF_WORKERS, patches};
+pub(crate) use rollout::time;
 pub use rollout::{renewal_requested, rollout};
 pub use text::{
     absolute_path, directory, duration, image_repository, image_tag, label_value, lowercase_sans,

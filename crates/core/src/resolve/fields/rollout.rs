@@ -27,22 +27,27 @@ pub fn rollout(checker: &mut Checker, given: Option<&crd::Rollout>, has_agent: b
         let message = "InPlace needs an agent on each machine; set agent.enabled, too";
         checker.invalid(path, message);
     }
-    if let Some(reboot) = &given.reboot {
-        let after = reboot.after.as_ref();
-        if let Some(after) = after.filter(|after| after.parse::<Timestamp>().is_err()) {
-            let message = format!(
-                "{} is not a time; write it as 2027-01-31T02:00:00Z",
-                show(after)
-            );
-            checker.invalid("spec.rollout.reboot.after", message);
-        }
-    }
+    let after = given.reboot.as_ref().and_then(|it| it.after.as_ref());
+    time(checker, "spec.rollout.reboot.after", after);
     Rollout {
         strategy,
         approval,
         windows: windows(checker, given.windows.as_deref()),
         drain: given.drain,
         overwrites_edits: given.overwrites_edits(),
+    }
+}
+
+/// Refuses a text that is no time.
+pub(crate) fn time(checker: &mut Checker, path: &str, given: Option<&String>) {
+    if let Some(text) = given.filter(|text| text.parse::<Timestamp>().is_err()) {
+        checker.invalid(
+            path,
+            format!(
+                "{} is not a time; write it as 2027-01-31T02:00:00Z",
+                show(text)
+            ),
+        );
     }
 }
 

@@ -8,12 +8,15 @@ use crate::crd::{
 };
 use crate::domain::{Component, ControlPlane, HostPort, is_below};
 use crate::machine::host::{HostWork, REBOOT_STEP, WRITE_HOST_FILES};
-use crate::machine::{KubeletChange, LackingFile, MachinePod, RestartStep, binding, programs};
-use crate::manifests::{CA_CERTIFICATES, LOCAL_MODE};
+use crate::machine::{
+    KubeletChange, LackingFile, MachinePod, RestartStep, binding, keys, programs,
+};
+use crate::manifests::CA_CERTIFICATES;
 use crate::rollout::{Drain, Edits, PlanStep};
 
 /// Prefixes of the paths of a service's own settings. containerd reads those of registries for each pull.
-const SETTINGS: [(&str, Option<FileReader>); 8] = [
+const SETTINGS: [(&str, Option<FileReader>); 9] = [
+    (keys::PATH, Some(FileReader::Kubelet)),
     (binding::PATH, Some(FileReader::Kubelet)),
     (programs::PATH, Some(FileReader::Containerd)),
     ("/etc/containerd/certs.d/", None),
@@ -38,6 +41,8 @@ pub struct Hosts<'a> {
     pub reboot: Option<&'a RolloutReboot>,
     /// Where each machine is to look for its cluster, because clients are to move there.
     pub trials: Vec<HostPort>,
+    /// The steps of the keys in the seed. A machine that is ahead of them is left alone.
+    pub keys: Option<keys::Steps>,
     /// The static pods of each machine, and the host paths that they mount.
     pods: Vec<MachinePod>,
     mounts: Vec<(String, FileReader)>,
@@ -60,7 +65,7 @@ impl Hosts<'_> {
         let stacked = spec.etcd.stacked().map(|_| &*spec.certificates_dir);
         let mut hosts = stacked.map(Self::of_etcd).unwrap_or_default();
         hosts.pods.extend(&MachinePod::ALL[1..]);
-        hosts.has_local_kubelets = !spec.is_gate_off(LOCAL_MODE);
+        hosts.has_local_kubelets = spec.has_local_kubelets();
         let machines = spec.machines.iter();
         let of_cas = machines.flat_map(|machine| &machine.ca_directories);
         let of_cas = of_cas.map(String::as_str);
