@@ -1,4 +1,4 @@
-//! How a ControlPlane learns that its workers have followed a change of its endpoint: each pool with agents says so in its status,
+//! How a ControlPlane learns that its workers have followed a change of its endpoint or its keys: each pool with agents says so in its status,
 //! beside a hash of what it has seen of the ControlPlane.
 
 use k8s_openapi::api::core::v1::Node;
@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::context::Context;
 use crate::bounds::Bound;
-use crate::crd::{ControlPlane, FollowingStatus, NodePool};
+use crate::crd::{ControlPlane, FollowingStatus, NodePool, RolloutPhase, RolloutStrategy};
 use crate::domain::{HostPort, sha256_hex, untrusted};
 use crate::kube_ext::call::reason;
 use crate::kube_ext::guarded::Guarded;
@@ -24,8 +24,12 @@ const NAMED: usize = 8;
 /// What workers have to follow. `None`: it has never changed.
 pub fn hash(object: &ControlPlane) -> Option<String> {
     let endpoints = Endpoints::of(object);
-    let has_changed = endpoints.is_changing() || endpoints.previous.is_some();
-    has_changed.then(|| sha256_hex(json!([endpoints]).to_string())[..16].to_owned())
+    let keys = object
+        .status
+        .as_ref()
+        .and_then(|it| it.published.as_ref()?.keys.as_ref());
+    let has_changed = endpoints.is_changing() || endpoints.previous.is_some() || keys.is_some();
+    has_changed.then(|| sha256_hex(json!([endpoints, keys]).to_string())[..16].to_owned())
 }
 
 /// What a machine lacks of that. It has to reach the cluster at the `trials`.
@@ -68,6 +72,21 @@ pub fn status<'a>(
     FollowingStatus { hash, message }
 }
 
+/// What the rollout of a pool waits for, if that is a person or a window.
+fn held(pool: &NodePool) -> Option<String> {
+    let strategy = pool.spec.rollout.as_ref().and_then(|it| it.strategy);
+    let why = match pool.status.as_ref()?.rollout.as_ref() {
+        _ if strategy.unwrap_or_default() == RolloutStrategy::OnBoot => {
+            "set its rollout.strategy to InPlace"
+        }
+        Some(rollout) if !matches!(rollout.phase, RolloutPhase::Idle | RolloutPhase::Rolling) => {
+            rollout.message.as_ref()?
+        }
+        _ => return None,
+    };
+    Some(format!("NodePool {}: {why}", pool.name_any()))
+}
+
 /// The Nodes of a cluster beside its control plane.
 #[derive(Debug, Default)]
 pub struct Workers {
@@ -101,7 +120,7 @@ pub async fn workers(
             .as_ref()
             .and_then(|status| status.following.as_ref());
         match said.filter(|said| Some(&said.hash) == wanted.as_ref()) {
-            Some(said) => said.message.clone(),
+            Some(said) => said.message.clone().map(|why| held(pool).unwrap_or(why)),
             None => Some(format!("NodePool {}", pool.name_any())),
         }
     });

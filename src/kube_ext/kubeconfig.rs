@@ -5,7 +5,7 @@
 //! `proxy-url`, and fails for entries that Go skips, such as the empty one after a trailing comma.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{LazyLock, OnceLock};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use base64::Engine;
@@ -97,9 +97,8 @@ pub(crate) fn read() -> Result<Kubeconfig, kube::config::KubeconfigError> {
 /// Whether this process is a pod of the cluster that has this CA.
 pub(crate) fn is_of_own_cluster(ca_pem: &str) -> bool {
     const OF_PODS: &str = "/var/run/secrets/kubernetes.io/serviceaccount/ca.crt";
-    static OWN: LazyLock<Option<CertificateDer<'static>>> =
-        LazyLock::new(|| CertificateDer::from_pem_file(OF_PODS).ok());
-    OWN.is_some() && *OWN == CertificateDer::from_pem_slice(ca_pem.as_bytes()).ok()
+    // A rotation changes both bundles, one after the other, and they always have a key in common.
+    std::fs::read_to_string(OF_PODS).is_ok_and(|own| crate::pki::share_a_key(&own, ca_pem))
 }
 
 /// The configuration of the current context. `None`: it is incomplete, or has a URL or CA that cannot be read.

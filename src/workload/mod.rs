@@ -31,6 +31,7 @@ mod nodes;
 pub mod pages;
 mod prepull;
 mod requests;
+pub(crate) mod rotation;
 mod system_pods;
 #[cfg(test)]
 mod tests;

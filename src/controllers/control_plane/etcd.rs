@@ -53,7 +53,14 @@ pub fn desired(
             extra_envs: stacked.extra_envs,
             server_cert_sans: stacked.server_cert_sans,
             peer_cert_sans: stacked.peer_cert_sans,
-            certificates: spec.certificates.clone(),
+            certificates: spec
+                .certificates
+                .clone()
+                .map(|given| crate::crd::Certificates {
+                    rotation: None,
+                    extend_cas_after: None,
+                    ..given
+                }),
             node_loss: stacked.node_loss,
             kubelet: None,
             patches: None,

@@ -49,6 +49,7 @@ pub struct Live {
     pub virtual_ip: Option<VirtualIpStatus>,
     /// Set while the endpoint changes: the record for the status, and what that waits for.
     pub endpoints: Option<(Endpoints, Option<Cause>)>,
+    pub keys: super::rotation::Followed,
     /// The row of each addon.
     pub addons: Vec<AddonStatus>,
     /// What applications depend on.

@@ -61,6 +61,7 @@ pub async fn probe_machines(
         // The next step depends on all machines, so none of their reports may be old.
         let is_changing = restarts(object)
             || !listed.hosts.trials.is_empty()
+            || found.keys.under_way().next().is_some()
             || removal::awaited(published.etcd).is_some();
         let changing = |_: &NodeName| is_changing;
         let (probed, answers) = futures::join!(

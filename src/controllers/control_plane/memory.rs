@@ -19,6 +19,9 @@ use crate::controllers::unchanged::Unchanged;
 use crate::crd::{Arg, PublishedVersions};
 use crate::domain::{HostPort, KubeVersion, NodeName};
 use crate::pki::KeyPair;
+use crate::pki::rotation::Edit;
+use crate::pki::rotation::steps::StoredKeys;
+use crate::workload::rotation::Rewrite;
 use crate::workload::{AddonWrite, Resume, SystemPods};
 
 #[derive(Default)]
@@ -50,6 +53,10 @@ pub struct Memory {
     pub dns_evictions: Expiring<u32>,
     /// Set when a new endpoint has first failed its trial.
     pub unreachable: Expiring<()>,
+    /// The step of the service-account key, since all machines were first seen to have it.
+    pub switched: Expiring<i32>,
+    /// For this step of the encryption key, and the edit that follows.
+    pub(super) rewrite: Expiring<((i32, Edit), Rewrite)>,
     /// The copies of its keys.
     pub kept: kept::Memory,
     pub status: StatusChange,
@@ -85,6 +92,7 @@ pub struct InOrder {
     pub held: Vec<NodeName>,
     /// When each certificate expires.
     pub expiries: BTreeMap<String, Timestamp>,
+    pub keys: StoredKeys,
     pub trust: Trust,
     /// The CA certificate of stacked etcd; `None` with external etcd.
     pub etcd_ca_pem: Option<String>,

@@ -26,6 +26,7 @@ mod publish;
 mod published;
 mod published_spec;
 mod requeue;
+mod rotation;
 mod status;
 mod system_pods;
 mod uncordon;
@@ -172,6 +173,12 @@ async fn look_after(
     live.is_self_hosted = kubeconfig::is_of_own_cluster(&found.trust.ca_pem);
     let followed = Box::pin(endpoint::follow(&published, &live));
     live.endpoints = permit.while_waiting(followed).await;
+    let cluster = match &observed.etcd {
+        Some(etcd) => etcd.status.as_ref().and_then(|it| it.cluster_id.as_deref()),
+        None => Some(""),
+    };
+    let followed = Box::pin(rotation::follow(&published, &live, cluster));
+    live.keys = permit.while_waiting(followed).await?;
     let (memory, now) = (&context.memory.machines, context.clock.monotonic());
     let age = found.agents.as_ref().map(|_| memory.age_of_reports(now));
     let longest = requeue::longest(age.unwrap_or_default());

@@ -9,6 +9,7 @@ mod missing;
 mod obstacles;
 pub mod removal;
 pub mod rollout;
+pub mod rotation;
 pub mod upgrade;
 pub mod wanted;
 
@@ -374,8 +375,12 @@ fn publish_machines(
     if let Some(problem) = dropped_encryption_keys(control_plane, pki.encryption.as_ref(), &plan) {
         return Plan::stalled([problem]);
     }
-    let other_keys = other_encryption_keys(control_plane, &plan)
-        .or_else(|| other_token_key(control_plane, &pki.service_account, &plan));
+    let other_keys = other_encryption_keys(control_plane, &plan);
+    let other_keys = other_keys.filter(|_| !facts.pki.is_rotated(&PkiSecret::Encryption));
+    let other_keys = other_keys.or_else(|| {
+        let other = other_token_key(control_plane, &pki.service_account, &plan);
+        other.filter(|_| !facts.pki.is_rotated(&PkiSecret::ServiceAccount))
+    });
     match other_keys {
         Some(problem) => Plan::stalled([Problem::from(&problem)]),
         None => plan,

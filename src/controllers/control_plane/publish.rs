@@ -11,7 +11,7 @@ use super::memory::{Context, InOrder, Trust};
 use super::observe::{self, Observed};
 use super::plan::upgrade::record_of;
 use super::plan::{self, Facts, maker};
-use super::published_spec;
+use super::{published_spec, rotation};
 use crate::conditions::{EventReason, Reason};
 use crate::controllers::error::{Error, Stop};
 use crate::controllers::machine_secrets::plan::{Blocked, MachineConfigs, Plan};
@@ -23,11 +23,13 @@ use crate::controllers::owned_secrets::owner_reference;
 use crate::controllers::published_spec::{Previous, Uptake, store};
 use crate::controllers::unchanged::{self, Fingerprint, Unchanged};
 use crate::domain::{ControlPlane, NodeName};
+use crate::kube_ext::owner::is_controlled_by;
 use crate::machine::MachineSpec;
 use crate::manifests::controller_manager_signs;
 use crate::objects::release::Released;
 use crate::objects::{ledger, names, release};
 use crate::pki::inventory::{OperatorIdentity, of_control_plane};
+use crate::pki::rotation::steps::StoredKeys;
 use crate::pki::secret_names::CERTIFICATE;
 use crate::pki::state::{FreshLeaf, PkiState};
 use crate::pki::{Ca, secret_names};
@@ -50,6 +52,7 @@ pub async fn publish(
     inputs: &Inputs,
     context: &Context<'_>,
 ) -> Result<(Arc<Unchanged<InOrder>>, Vec<NodeName>), Stop<Blocked>> {
+    rotation::begin_encryption(&resolved.control_plane, observed, context).await?;
     let mut stored = ControlPlaneSecrets::new(resolved, observed)?;
     let MachineConfigs {
         revisions,
@@ -57,7 +60,7 @@ pub async fn publish(
         unfit,
         held_back,
     } = stored.publish(context).await?;
-    let mut cas = stored.pki.signers();
+    let (mut cas, keys) = (stored.pki.signers(), stored.keys());
     let ca = cas.remove(&Ca::Cluster);
     let ca = ca.ok_or_else(|| Error::Bug("the cluster CA is not stored".to_owned()))?;
     let own = OperatorIdentity::WorkloadAdmin.leaf();
@@ -93,6 +96,7 @@ pub async fn publish(
         agents,
         rendered: Expiring::default(),
         expiries: observed.expiries.clone(),
+        keys,
         trust: Trust {
             identity,
             signs: controller_manager_signs(&resolved.control_plane, &ca),
@@ -184,6 +188,18 @@ impl<'a> ControlPlaneSecrets<'a> {
         self.facts(now).machine(machine)
     }
 
+    fn keys(&self) -> StoredKeys {
+        let Observed {
+            object, secrets, ..
+        } = &*self.observed;
+        let owned = |name: &str| {
+            secrets
+                .get(name)
+                .filter(|it| is_controlled_by(&it.metadata, &**object))
+        };
+        StoredKeys::read(&self.resolved.control_plane, &self.pki, owned)
+    }
+
     fn read_pki(&mut self) {
         let mut fresh = self.pki.checked_leaves();
         fresh.append(&mut self.fresh);
@@ -191,8 +207,15 @@ impl<'a> ControlPlaneSecrets<'a> {
         self.note_pki();
     }
 
-    /// Notes what the status says about certificates and keys.
+    /// Notes what follows from the certificates and keys, for machines and for the status.
     fn note_pki(&mut self) {
+        let previous = self
+            .previous
+            .iter_mut()
+            .map(|previous| &mut previous.resolved);
+        for control_plane in previous.chain([&mut self.resolved.control_plane]) {
+            self.pki.complete(control_plane);
+        }
         let control_plane = &self.resolved.control_plane;
         // If there is no inventory, the plan says why.
         let wanted = of_control_plane(control_plane).unwrap_or_default();

@@ -35,7 +35,9 @@ impl Published<'_> {
 
     pub fn group<'a>(&'a self, live: &'a Live) -> MachineGroup<'a> {
         let configs = (&self.found.expiries, &*self.found.wanted);
-        group(self.object, self.resolved, self.etcd, live, configs)
+        let mut group = group(self.object, self.resolved, self.etcd, live, configs);
+        group.hosts.keys = Some(self.found.keys.steps());
+        group
     }
 
     pub fn servers(&self) -> Servers<'_> {

@@ -64,7 +64,11 @@ fn by_progress(facts: &Facts<'_>, status: &ControlPlaneStatus, stable_for: Durat
     if step_in_place(status).is_some_and(|step| Some(step) != before) {
         return RECORDED;
     }
-    if !live.leaving.is_empty() || live.endpoints.is_some() || live.leaderless.is_some() {
+    if !live.leaving.is_empty()
+        || live.endpoints.is_some()
+        || live.keys.status.is_some()
+        || live.leaderless.is_some()
+    {
         return pause(Duration::from_secs(2), stable_for);
     }
     if !is_whole(facts, status) || addon_rows::is_pending(&live.addons) {

@@ -18,6 +18,7 @@ use crate::conditions::{
 };
 use crate::controllers::backups::set_condition;
 use crate::controllers::machine_secrets::plan::Blocked;
+use crate::controllers::machines::agents::HAS_NEWER_KEYS;
 use crate::controllers::machines::rollout_status::{self, Rollout, Standing};
 use crate::controllers::machines::status::{agents_connected, in_use, of_kubelets, with_answers};
 use crate::controllers::published_spec::Refused;
@@ -186,7 +187,13 @@ fn of_the_machines(
     live.endpoints
         .iter()
         .for_each(|(all, _)| all.record_in(&mut published));
+    if let Some(steps) = &live.keys.steps {
+        published.keys = Some(steps.clone()).filter(|steps| !steps.is_empty());
+    }
     status.published = Some(published);
+    if let Some(certificates) = &mut status.certificates {
+        certificates.rotation.clone_from(&live.keys.status);
+    }
     status.endpoint_change = live
         .endpoint_wait()
         .map(|why| untrusted(&why.message, 1000));
@@ -255,11 +262,10 @@ fn conditions(facts: &Facts<'_>, stored: &ControlPlaneStatus) -> Conditions {
     match facts.progress {
         Progress::Probed(.., probed) => {
             rollout_status::add_held_drain(&mut conditions, probed.live.leaving.iter().cloned());
-            probed
-                .live
-                .endpoint_wait()
-                .into_iter()
-                .for_each(|why| add_wait(&mut conditions, why));
+            let outdated = outdated_keys(&probed.live);
+            for why in outdated.iter().chain(probed.live.endpoint_wait()) {
+                add_wait(&mut conditions, why);
+            }
             addon_rows::set_conditions(&mut conditions, &probed.live.addons)
         }
         _ => addon_rows::set_conditions(&mut conditions, &addon_rows::stored_rows(facts.object)),
@@ -268,13 +274,23 @@ fn conditions(facts: &Facts<'_>, stored: &ControlPlaneStatus) -> Conditions {
     conditions
 }
 
+fn outdated_keys(live: &Live) -> Option<Cause> {
+    let mut answers = live.answers.agents.iter();
+    let (machine, _) =
+        answers.find(|(_, answer)| answer.as_ref().is_err_and(|why| why == HAS_NEWER_KEYS))?;
+    Some(Cause {
+        reason: Reason::KeysOutdated,
+        message: format!("{machine}: {HAS_NEWER_KEYS}"),
+    })
+}
+
 /// Says what a change of the whole cluster waits for, unless something more urgent is said already.
 fn add_wait(conditions: &mut Conditions, why: &Cause) {
     let is_true = |kind| conditions.state(kind) == Some(State::True);
     match why.reason {
         Reason::Idle => {}
         _ if is_true(STALLED) => {}
-        Reason::EndpointUnreachable => {
+        Reason::EndpointUnreachable | Reason::KeysOutdated => {
             conditions.set(STALLED, true, why.reason, &why.message);
             conditions.set(RECONCILING, false, Reason::Blocked, "");
         }

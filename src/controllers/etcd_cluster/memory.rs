@@ -18,10 +18,11 @@ use crate::controllers::memory::Expiring;
 use crate::controllers::own_certificates::OWN_RENEWAL;
 use crate::controllers::published_spec::Uptake;
 use crate::controllers::requeue::StatusChange;
+use crate::controllers::secret_index::Version;
 use crate::controllers::unchanged::Unchanged;
 use crate::crd::EtcdCluster;
 use crate::etcd::{EtcdApi, EtcdCredentials};
-use crate::objects::etcd_cluster::owner;
+use crate::objects::etcd_cluster::{controller, owner};
 use crate::pki::inventory::OperatorIdentity;
 use crate::pki::state::FoundCa;
 use crate::pki::{Ca, secret_names};
@@ -53,6 +54,8 @@ pub struct Memory {
 struct Clients {
     api: Arc<dyn EtcdApi>,
     certificate_pem: String,
+    /// Of the CA's Secret, as the watch had seen it before it was read.
+    ca_version: Option<Version>,
 }
 
 /// What later stages need to know of the cluster's own machines, if nothing is left to write for them in the seed.
@@ -108,10 +111,20 @@ impl Context<'_> {
     /// # Errors
     /// What is missing, for people.
     pub async fn connect(&self, cluster: &EtcdCluster) -> Result<Arc<dyn EtcdApi>, Stop<String>> {
-        if let Some(clients) = self.etcd() {
+        let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
+        // The ControlPlane rotates the CA of stacked members.
+        let seen = self
+            .secret_indexes
+            .control_planes
+            .of(&namespace, &controller(cluster));
+        let ca_version = seen
+            .and_then(|mut seen| Some(seen.remove(&*secret_names::ca(&name, Ca::Etcd))?.version));
+        let kept = self.memory.clients.get(self.clock.monotonic(), OWN_RENEWAL);
+        let is_same =
+            kept.is_some_and(|kept| ca_version.is_none() || kept.ca_version == ca_version);
+        if let Some(clients) = self.etcd().filter(|_| is_same) {
             return Ok(clients);
         }
-        let name = cluster.name_any();
         let ca = match self.ca(cluster, &name, Ca::Etcd).await? {
             FoundCa::Usable(ca) => ca,
             FoundCa::Absent => {
@@ -132,17 +145,22 @@ impl Context<'_> {
             ca_pem: ca.certificate_pem,
             certificate_pem: own.certificate_pem,
             key_pem: own.key_pem,
-            namespace: cluster.namespace().unwrap_or_default(),
+            namespace,
         };
-        Ok(self.keep_clients(credentials))
+        Ok(self.keep_clients(credentials, ca_version))
     }
 
-    fn keep_clients(&self, credentials: EtcdCredentials) -> Arc<dyn EtcdApi> {
+    fn keep_clients(
+        &self,
+        credentials: EtcdCredentials,
+        ca_version: Option<Version>,
+    ) -> Arc<dyn EtcdApi> {
         let certificate_pem = credentials.certificate_pem.clone();
         let api = self.dialer().etcd(credentials, self.leadership.fence());
         let kept = Arc::new(Clients {
             api: Arc::clone(&api),
             certificate_pem,
+            ca_version,
         });
         self.memory.clients.put(kept, self.clock.monotonic());
         api
@@ -173,7 +191,7 @@ mod tests {
             namespace: "clusters".to_owned(),
         };
         let context = ObjectContext::new(&shared, &memory);
-        context.keep_clients(credentials);
+        context.keep_clients(credentials, None);
         assert!(context.etcd().is_some());
         clock.set_wall(SignedDuration::from_hours(-30));
         assert!(context.etcd().is_none());

@@ -16,13 +16,17 @@ use crate::controllers::own_certificates::OWN_RENEWAL;
 use crate::domain::{AgentServer, HostPort, NodeName, untrusted};
 use crate::kube_ext::call::{CallError, within};
 use crate::machine::host::HostReport;
-use crate::machine::{Account, MachineReport, Wanted};
+use crate::machine::{Account, MachineReport, Wanted, keys};
 use crate::pki::inventory::{OperatorIdentity, agent_name};
 use crate::pki::{Authority, KeyPair};
 use crate::rollout::group::{GroupMachine, MachineGroup, Role};
 
 /// How long an agent may take to answer.
 const DEADLINE: Duration = Bound::ReportMilliseconds.time();
+
+/// In place of the report of such a machine, so that it gets no files: they would bring back a key that was revoked.
+pub const HAS_NEWER_KEYS: &str =
+    "it has newer keys than the seed; put the Secrets of the newest backup there";
 
 /// Mutual authentication with agents.
 #[derive(Clone)]
@@ -88,6 +92,10 @@ impl AgentTrust {
             ..wanted.compare(machine, &report)?
         };
         let host = HostReport::from_json(&answer);
+        let steps = host.as_ref().zip(group.hosts.keys.as_ref());
+        if steps.is_some_and(|(host, known)| keys::is_ahead(&host.keys, known)) {
+            return Err(HAS_NEWER_KEYS.to_owned());
+        }
         wanted.compare_host(&mut account, (&report, host), reboot, now);
         Ok(account)
     }

@@ -122,3 +122,128 @@ fn users(all: &Endpoints, facts: &Facts<'_>) -> Option<Cause> {
         message,
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::crd::{NodeLocal, PublishedEndpoint, VirtualIp};
+
+    fn at(host: &str) -> PublishedEndpoint {
+        PublishedEndpoint {
+            host: host.to_owned(),
+            port: 6443,
+            ..PublishedEndpoint::default()
+        }
+    }
+
+    /// From a virtual IP to node-local forwarding.
+    fn changing() -> Endpoints {
+        Endpoints {
+            wanted: PublishedEndpoint {
+                node_local: Some(NodeLocal::default()),
+                ..at("10.0.0.11")
+            },
+            published: PublishedEndpoint {
+                virtual_ip: Some(VirtualIp::default()),
+                ..at("10.0.0.10")
+            },
+            previous: None,
+        }
+    }
+
+    fn proven() -> Facts<'static> {
+        Facts {
+            unproven: None,
+            has_kept_failing: false,
+            accepted: None,
+            workers: Workers::default(),
+            has_kube_proxy_moved: true,
+            operator: None,
+            cert_sans: &[],
+        }
+    }
+
+    #[test]
+    fn clients_only_move_with_a_proof_or_a_persons_word() {
+        let failed = || Facts {
+            unproven: Some(Unproven::Failed("no".to_owned())),
+            has_kept_failing: true,
+            ..proven()
+        };
+        let workers = |awaited: Option<&str>, left_out: Option<&str>| Facts {
+            workers: Workers {
+                awaited: awaited.map(str::to_owned),
+                left_out: left_out.map(str::to_owned),
+            },
+            ..proven()
+        };
+        for (facts, held) in [
+            (proven(), None),
+            (failed(), Some(Reason::EndpointUnreachable)),
+            (
+                Facts {
+                    has_kept_failing: false,
+                    ..failed()
+                },
+                Some(Reason::EndpointChanging),
+            ),
+            (
+                Facts {
+                    accepted: Some("10.0.0.12:6443"),
+                    ..failed()
+                },
+                Some(Reason::EndpointUnreachable),
+            ),
+            (
+                Facts {
+                    accepted: Some("10.0.0.11:6443"),
+                    ..failed()
+                },
+                None,
+            ),
+            (workers(Some("w-1"), None), Some(Reason::EndpointChanging)),
+            (
+                workers(None, Some("w-2")),
+                Some(Reason::EndpointUnreachable),
+            ),
+        ] {
+            let (after, waits) = next(changing(), &facts);
+            assert_eq!(
+                waits.filter(|_| after.is_changing()).map(|why| why.reason),
+                held
+            );
+        }
+    }
+
+    #[test]
+    fn the_old_virtual_ip_stays_while_anybody_uses_it() {
+        let (moved, _) = next(changing(), &proven());
+        let listed = ["10.0.0.10".to_owned()];
+        for (facts, stays) in [
+            (proven(), false),
+            (
+                Facts {
+                    has_kube_proxy_moved: false,
+                    ..proven()
+                },
+                true,
+            ),
+            (
+                Facts {
+                    operator: Some(for_people(&at("10.0.0.10"))),
+                    ..proven()
+                },
+                true,
+            ),
+            (
+                Facts {
+                    cert_sans: &listed,
+                    ..proven()
+                },
+                true,
+            ),
+        ] {
+            assert_eq!(next(moved.clone(), &facts).0.leaving().is_some(), stays);
+        }
+    }
+}

@@ -9,9 +9,9 @@ use super::Facts;
 use crate::conditions::{Reason, STALLED};
 use crate::controllers::control_plane::etcd;
 use crate::controllers::machine_secrets::plan::{Plan, Write};
-use crate::domain::{ControlPlane, Etcd, Problem, ProblemReason, Profile, sha256_hex, show};
+use crate::domain::{ControlPlane, Etcd, Problem, ProblemReason, sha256_hex, show};
 use crate::kube_ext::owner;
-use crate::manifests::api_server_files::{ENCRYPTION, encryption, has_keys};
+use crate::manifests::api_server_files::{ENCRYPTION, encryption_of, encrypts, has_keys};
 use crate::objects::etcd_cluster::orphaned;
 use crate::objects::names;
 use crate::pki::problem::{Defect, PkiProblem};
@@ -100,12 +100,11 @@ pub fn shared_keys(facts: &Facts<'_>, was_published: bool) -> Option<Problem> {
 }
 
 /// Refuses encryption keys that differ from those in a published machine config: an API server with them could not read what
-/// the others have written. Only profile `Hardened` has keys of its own. Those in a file of the user are theirs to replace, or to
+/// the others have written. Those in a file of the user are theirs to replace, or to
 /// take away.
 pub fn other_encryption_keys(control_plane: &ControlPlane, plan: &Plan) -> Option<PkiProblem> {
     let mut users = control_plane.files.iter();
-    let is_ours =
-        control_plane.profile >= Profile::Hardened && users.all(|file| file.path != ENCRYPTION);
+    let is_ours = encrypts(control_plane) && users.all(|file| file.path != ENCRYPTION);
     (is_ours && replaces(plan, ENCRYPTION)).then(|| PkiProblem {
         secret: secret_names::encryption(&control_plane.name),
         key: ENCRYPTION_KEY.to_owned(),
@@ -122,7 +121,7 @@ pub fn dropped_encryption_keys(
     let api_server = &control_plane.api_server.component;
     let given = api_server.extra_arg("encryption-provider-config");
     let (own, keys) = given.filter(|arg| arg.value != ENCRYPTION).zip(keys)?;
-    let ours = sha256_hex(encryption(keys));
+    let ours = sha256_hex(encryption_of(control_plane, keys));
     let had_ours = any_write(plan, ENCRYPTION, |stored, _| stored == ours);
     (had_ours && !has_keys(&control_plane.files, keys)).then(|| Problem {
         path: "spec.apiServer.extraArgs".to_owned(),
@@ -188,7 +187,8 @@ mod tests {
     use super::*;
     use crate::controllers::machine_secrets::plan::MachineConfigs;
     use crate::crd::Arg;
-    use crate::domain::UserFile;
+    use crate::domain::{Profile, UserFile};
+    use crate::manifests::api_server_files::encryption;
     use crate::pki::fixture;
 
     /// A plan that publishes a machine config with another version of a file.

@@ -177,10 +177,12 @@ pub fn record(step: &UpgradeStep) -> PublishedVersions {
     }
 }
 
-/// The same with the endpoints that the machines of this control plane have.
+/// The same with the endpoints and keys that the machines of this control plane have.
 pub fn record_of(object: &crd::ControlPlane, step: &UpgradeStep) -> PublishedVersions {
     let mut published = record(step);
     Endpoints::of(object).record_in(&mut published);
+    let before = object.status.as_ref().and_then(|it| it.published.as_ref());
+    published.keys = before.and_then(|it| it.keys.clone());
     published
 }
 

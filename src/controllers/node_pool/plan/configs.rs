@@ -71,7 +71,7 @@ struct InputVersions {
     generation: Option<i64>,
     /// UID, generation and running version of the control plane.
     control_plane: Option<(Option<String>, Option<i64>, Option<String>)>,
-    /// Changes with the endpoint, which the status of the control plane records.
+    /// Changes with the endpoint and the keys, which the status of the control plane records.
     following: Option<String>,
     /// SHA-256 of the CAs and of what the spec refers to.
     ca: [u8; 32],
