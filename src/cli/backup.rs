@@ -200,7 +200,7 @@ async fn now(args: Now) -> Result<String, Box<dyn Error>> {
     };
     if !args.files.is_empty() {
         let site = args.site.open(&args.files, None)?;
-        let client = site.cluster(&site.access().await?).await?.client().await?;
+        let client = site.connect().await?.1.client().await?;
         return take(&client, site.namespace(), site.name(), &site.ssh).await;
     }
     let (client, namespace, name) =

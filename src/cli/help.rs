@@ -16,6 +16,7 @@ const GROUPS: [(&str, &[&str]); 5] = [
             "backup",
             "restore",
             "renew",
+            "rotate",
             "reboot",
             "deliver",
             "reset",
@@ -28,7 +29,7 @@ const GROUPS: [(&str, &[&str]); 5] = [
 ];
 
 const EXAMPLES: &str = "Examples:
-  seedbed init ubuntu@10.0.0.{11,12,13} --virtual-ip 10.0.0.10 > cluster.yaml
+  seedbed init ubuntu@10.0.0.{11,12,13} > cluster.yaml
   seedbed up -f cluster.yaml
   seedbed status
   seedbed restore -f cluster.yaml";

@@ -48,6 +48,7 @@ mod renew;
 mod report;
 mod reset;
 mod restore;
+mod rotate;
 mod seed;
 pub mod status;
 mod terminal;
@@ -80,6 +81,7 @@ enum Command {
     Certs(certs::Certs),
     Renew(renew::Renew),
     Reboot(reboot::Reboot),
+    Rotate(rotate::Rotate),
     Backup(backup::Backup),
     Move(move_cluster::Move),
     Restore(restore::Restore),
@@ -230,6 +232,7 @@ fn carry_out(command: Command) -> Result<ExitCode, Box<dyn Error>> {
         Command::JoinCommand(args) => block_on(join_command::join_command(args, out, notes))?,
         Command::Certs(args) => block_on(certs::certs(args, out))?,
         Command::Reboot(args) => block_on(reboot::reboot(args, out))?,
+        Command::Rotate(args) => block_on(rotate::rotate(args, out))?,
         Command::Backup(args) => block_on(Box::pin(backup::backup(args, out)))?,
         Command::Renew(args) => block_on(renew::renew(args, out))?,
         Command::Move(args) => block_on(move_cluster::move_cluster(args, out))?,

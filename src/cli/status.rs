@@ -145,8 +145,7 @@ pub(super) async fn status(args: Status, out: &mut impl Write) -> Result<ExitCod
 
 /// The usual tree, or why the API is down.
 async fn of_site(site: &Site, files: &[PathBuf]) -> Result<Answer, Box<dyn Error>> {
-    let access = site.access().await?;
-    let cluster = site.cluster(&access).await?;
+    let (access, cluster) = site.connect().await?;
     if let Ok(client) = cluster.ready().await
         && !rescue::is_under_way(site)
     {

@@ -23,6 +23,8 @@ use crate::workload::{AddonClient, Readiness, readyz};
 /// How long to wait while nothing changes. Machines may pull images meanwhile.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
+pub(super) const REVOKED: &str = "the cluster has new keys, and no longer accepts this kubeconfig";
+
 pub(crate) struct Cluster<'a> {
     pub control_plane: &'a ControlPlane,
     ssh: &'a Ssh,
@@ -91,13 +93,16 @@ impl<'a> Cluster<'a> {
             .iter()
             .map(async |client| (client, readyz(client).await));
         let (mut asked, mut is_other): (FuturesUnordered<_>, _) = (asked.collect(), false);
+        let mut is_revoked = false;
         while let Some((client, answer)) = asked.next().await {
             if answer.is_ready() {
                 return Ok(client.clone());
             }
             is_other |= answer == Readiness::OtherCluster;
+            is_revoked |= matches!(&answer, Readiness::NotReady(why) if why == "Unauthorized");
         }
         Err(match is_other {
+            _ if is_revoked => Wait::Blocked(REVOKED.to_owned()),
             true => Wait::Blocked(
                 "the machines run another cluster than the one in --state; give the right directory".to_owned(),
             ),

@@ -13,11 +13,13 @@ use crate::backup::Owner;
 use crate::capsule::Capsule;
 use crate::crd::{Founding, KeyAlgorithm};
 use crate::domain::ControlPlane;
+use crate::machine::keys::{Steps, is_ahead};
 use crate::membership::LedgerRecord;
 use crate::pki::inventory::{OperatorIdentity, operator_client};
 use crate::pki::issue::issue_leaf;
+use crate::pki::rotation::{self, Key, Phase, Record};
 use crate::pki::state::{PkiState, SecretData, Secrets};
-use crate::pki::{Ca, KeyPair, certificates_in_der, secret_names};
+use crate::pki::{Ca, KeyPair, secret_names};
 use crate::runtime::clock::Clock;
 
 /// Of the certificates that a command signs for itself.
@@ -57,6 +59,56 @@ impl Keys {
 
     fn data(&self, name: &str) -> Option<SecretData> {
         self.secrets.get(name)?.data.clone()
+    }
+
+    /// The Secrets of the keys that have been rotated or extended, with their records.
+    pub(crate) fn rotated(&self) -> impl Iterator<Item = (Key, &Secret, Record)> {
+        Key::ALL.into_iter().filter_map(|key| {
+            let secret = self
+                .secrets
+                .get(&rotation::secret(key).name(&self.cluster))?;
+            Some((key, secret, Record::read(secret.data.as_ref()?)?))
+        })
+    }
+
+    pub(crate) fn steps(&self) -> Steps {
+        let records: rotation::Records = self
+            .rotated()
+            .map(|(key, _, record)| (key, record))
+            .collect();
+        rotation::steps(&records)
+    }
+
+    /// Whether this copy has two generations of a key.
+    pub(crate) fn is_rotating(&self) -> bool {
+        self.rotated()
+            .any(|(.., record)| matches!(record.phase, Some(Phase::Trusting | Phase::Switching)))
+    }
+
+    /// Makes the `steps` that machines have made since this copy. Returns whether it has the keys for all of them.
+    pub(crate) fn advance(&mut self, steps: &Steps) -> Result<bool> {
+        for key in Key::ALL {
+            let name = rotation::secret(key).name(&self.cluster);
+            let data = self
+                .secrets
+                .get_mut(&name)
+                .and_then(|secret| secret.data.as_mut());
+            if let Some((data, step)) = data.zip(steps.get(key.as_str())) {
+                rotation::advance(key, &name, data, *step)?;
+            }
+        }
+        Ok(!is_ahead(steps, &self.steps()))
+    }
+
+    /// Takes those keys from another copy that are newer there. Returns whether there were any.
+    pub(crate) fn take_newer(&mut self, other: &Self) -> bool {
+        let before = self.steps();
+        for (_, secret, _) in other.rotated() {
+            if is_newer(secret, self.secrets.get(&secret.name_any())) {
+                self.secrets.insert(secret.name_any(), secret.clone());
+            }
+        }
+        self.steps() != before
     }
 
     pub(crate) fn signer(&self, ca: Ca) -> Result<KeyPair> {
@@ -101,8 +153,8 @@ impl Keys {
     }
 }
 
-/// Whether two PEM texts begin with the same certificate.
-pub(crate) fn is_same_ca(one: &str, other: &str) -> bool {
-    let first = |pem| certificates_in_der(pem).ok()?.into_iter().next();
-    first(one).is_some() && first(one) == first(other)
+/// Whether a key has made more steps in `one` copy of its Secret than in the `other`.
+pub(crate) fn is_newer(one: &Secret, other: Option<&Secret>) -> bool {
+    let rank = |secret: &Secret| Record::rank(secret.data.as_ref()?);
+    rank(one) > other.and_then(rank)
 }

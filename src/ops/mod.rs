@@ -29,6 +29,7 @@ pub(crate) mod pki_folder;
 pub(crate) mod protection;
 pub(crate) mod rescue;
 pub(crate) mod restore;
+pub(crate) mod rotate;
 pub mod schema;
 pub(crate) mod seed;
 pub(crate) mod site;

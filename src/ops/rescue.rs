@@ -105,6 +105,7 @@ pub(crate) async fn restore(
         && !hand_over.is_recorded(approved).await?
     {
         step("fence the lost Nodes", nodes::fence(&rescue, approved)).await?;
+        step("put the present keys back", hand_over.keep_keys()).await?;
         step("bring the objects up to date", hand_over.update(approved)).await?;
         step("record the new cluster", hand_over.record(approved)).await?;
     }
@@ -162,12 +163,25 @@ impl<'a> Rescue<'a> {
         if site.control_plane.etcd.stacked().is_none() || site.control_plane.agent.is_none() {
             return Err("this needs stacked etcd and agents, as seedbed init writes them; otherwise see docs/disaster-recovery.md".into());
         }
-        let keys = match request.backup.filter(|_| !site.state.file(KEYS).exists()) {
-            Some(backup) => Source::find(site, None, backup).await?.keys(site),
+        let mut keys = match request.backup.filter(|_| !site.state.file(KEYS).exists()) {
+            Some(backup) => {
+                site.present(Source::find(site, None, backup).await?.keys(site))
+                    .await?
+            }
             None => site.keys().await?,
         };
-        let access = keys.client(OperatorIdentity::WorkloadAdmin)?;
-        let survey = Survey::take(site, &access.ca_pem, request.lost).await?;
+        let mut access = keys.client(OperatorIdentity::WorkloadAdmin)?;
+        let mut survey = Survey::take(site, &access.ca_pem, request.lost).await?;
+        // Without a server of the cluster, only the backup can tell that the keys have been rotated since they were saved.
+        if survey.servers().all(|server| server.own().is_none())
+            && let Ok(source) =
+                Source::find(site, Some(&keys), request.backup.unwrap_or(LATEST)).await
+            && keys.take_newer(&source.keys(site))
+        {
+            keys = site.present(keys).await?;
+            access = keys.client(OperatorIdentity::WorkloadAdmin)?;
+            survey = Survey::take(site, &access.ca_pem, request.lost).await?;
+        }
         let diagnosis = Diagnosis::of(&survey, false);
         if let Finding::Foreign | Finding::Unreachable = diagnosis.finding {
             return Err(format!("nothing was restored with {}: {diagnosis}", keys.source).into());

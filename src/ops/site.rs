@@ -7,17 +7,19 @@ use std::rc::Rc;
 use kube::ResourceExt;
 
 use super::access::Access;
-use super::cluster::Cluster;
+use super::cluster::{Cluster, REVOKED};
 use super::inventory::Inventory;
 use super::keys::Keys;
 use super::manifest::Manifest;
 use super::source::Source;
 use super::state::{KEYS, KUBECONFIG, State};
+use super::wait::Wait;
 use super::{Result, backups, identity, network, objects, stored};
 use crate::backup::{Identities, LATEST, Store};
 use crate::crd;
 use crate::deliver::{Host, Network, Ssh};
 use crate::domain::ControlPlane;
+use crate::machine::keys::{self, Steps};
 use crate::pki::inventory::OperatorIdentity;
 use crate::pki::is_valid_at;
 use crate::runtime::clock::Clock;
@@ -128,8 +130,62 @@ impl Site {
         backups::of_manifest(&self.manifest, self.name(), None, &self.ssh).await
     }
 
-    /// The keys in the state directory, or else in the newest backup.
     pub(crate) async fn keys(&self) -> Result<Keys> {
+        self.present(self.saved_keys().await?).await
+    }
+
+    /// The keys that the machines have now. A copy from before a rotation needs the newest backup for that.
+    pub(crate) async fn present(&self, mut keys: Keys) -> Result<Keys> {
+        let mut steps = self.steps(self.servers()).await;
+        if steps.is_empty() && keys.is_rotating() {
+            steps = self.steps(&self.hosts).await;
+        }
+        if !keys.advance(&steps)? {
+            let source = keys.source.clone();
+            let old = |why| {
+                format!(
+                    "{source} is older than the cluster's keys, and {why}; give the state directory that seedbed rotate has written as --state"
+                )
+            };
+            let newest = Source::open(self, Some(&keys), None, LATEST).await;
+            keys.take_newer(
+                &newest
+                    .map_err(|error| old(format!("there is no backup with them: {error}")))?
+                    .keys(self),
+            );
+            keys.advance(&steps)?
+                .then_some(())
+                .ok_or_else(|| old("so is the newest backup".to_owned()))?;
+        }
+        Ok(keys)
+    }
+
+    /// The highest step of each key on those of the `hosts` that answer.
+    async fn steps(&self, hosts: &[Host]) -> Steps {
+        self.ssh.connect_all(hosts.iter()).await;
+        let read = async |host: &Host| {
+            let session = self.ssh.connected(&host.destination)?;
+            let lines = session
+                .run(
+                    r#"[ ! -e "$1" ] || { cat "$1"; echo; }"#,
+                    &[keys::PATH],
+                    &[],
+                )
+                .await;
+            serde_json::from_str::<keys::Keys>(&lines.ok()?.concat()).ok()
+        };
+        let found = futures::future::join_all(hosts.iter().map(read)).await;
+        let mut all: Vec<_> = found
+            .into_iter()
+            .flatten()
+            .flat_map(|it| it.steps)
+            .collect();
+        all.sort();
+        all.into_iter().collect()
+    }
+
+    /// The keys in the state directory, or else in the newest backup.
+    async fn saved_keys(&self) -> Result<Keys> {
         let (name, path) = (self.name(), self.state.file(KEYS));
         if path.exists() {
             let kept = stored::keys(self.state.path(), name, self.identities()?)?;
@@ -155,7 +211,7 @@ impl Site {
     }
 
     /// That of the kubeconfig. If that is lost or has expired, a new one from the keys.
-    pub(crate) async fn access(&self) -> Result<Access> {
+    async fn access(&self) -> Result<Access> {
         let soon = Clock::system().now() + super::cluster::TIMEOUT;
         match self
             .state
@@ -165,6 +221,17 @@ impl Site {
             Some(access) => Ok(access),
             None => self.keys().await?.client(OperatorIdentity::WorkloadAdmin),
         }
+    }
+
+    /// The ways to its API with that, or with a new one if a rotation has revoked it.
+    pub(crate) async fn connect(&self) -> Result<(Access, Cluster<'_>)> {
+        let mut access = self.access().await?;
+        let mut cluster = self.cluster(&access).await?;
+        if matches!(cluster.ready().await, Err(Wait::Blocked(why)) if why == REVOKED) {
+            access = self.keys().await?.client(OperatorIdentity::WorkloadAdmin)?;
+            cluster = self.cluster(&access).await?;
+        }
+        Ok((access, cluster))
     }
 
     /// The ways to its API, whether or not that is up.

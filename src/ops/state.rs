@@ -8,6 +8,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
 use k8s_openapi::api::core::v1::Secret;
+use kube::api::{Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
@@ -15,12 +16,16 @@ use super::Result;
 use super::access::Access;
 use super::files::{FileError, context, private_folder, remove_folder, replace_folder, write_file};
 use super::identity::{self, Recipient};
-use super::keys::is_same_ca;
+use super::keys::Keys;
 use super::manifest::Manifest;
 use super::wait::{Wait, of_status};
 use crate::backup;
 use crate::crd::{ControlPlane, ControlPlaneStatus};
-use crate::pki::{Ca, secret_names};
+use crate::machine::keys;
+use crate::objects::kept::Kept;
+use crate::objects::names::ANNOTATION_KEYS_SAVED;
+use crate::pki::share_a_key;
+use crate::pki::{Ca, rotation, secret_names};
 use crate::yaml::to_yaml;
 
 const PKI: &str = "pki";
@@ -84,7 +89,7 @@ impl State {
             .join(secret_names::ca(&self.cluster, Ca::Cluster));
         let ca = fs::read_to_string(ca.join(secret_names::CERTIFICATE)).ok();
         ca.zip(self.kubeconfig())
-            .is_some_and(|(ca, admin)| is_same_ca(&ca, &admin.ca_pem))
+            .is_some_and(|(ca, admin)| share_a_key(&ca, &admin.ca_pem))
     }
 
     /// The folder of the keys. Founders that no machine has heard of are forgotten, so that the manifest may change until then.
@@ -148,9 +153,8 @@ impl State {
         name: &str,
         namespace: &str,
     ) -> Result<(), Wait> {
-        let object = Api::<ControlPlane>::namespaced(client.clone(), namespace)
-            .get(name)
-            .await?;
+        let api = Api::<ControlPlane>::namespaced(client.clone(), namespace);
+        let object = api.get(name).await?;
         let kept = |status: &ControlPlaneStatus| {
             let kept = status.kept.as_ref().filter(|_| status.version.is_some());
             kept?.secret_name.clone()
@@ -158,8 +162,26 @@ impl State {
         let secrets = Api::<Secret>::namespaced(client.clone(), namespace);
         let copy = secrets.get(&of_status(&object, kept)?).await?;
         let admin = Access::read(&secrets, name).await.map_err(Wait::For)?;
+        let keys = Keys::new(
+            String::new(),
+            name,
+            Kept::read(&copy).unwrap_or_default().secrets,
+            None,
+        );
+        let version = keys::version(&keys.steps());
+        if !is_current(&keys, &admin, &secrets, name).await? {
+            return Err(Wait::For("the operator's copy of the keys".to_owned()));
+        }
         self.keep(&copy, &admin, &object)
-            .map_err(|error| Wait::Failed(super::told(&*error)))
+            .map_err(|error| Wait::Failed(super::told(&*error)))?;
+        if version > 0 {
+            let saved = Patch::Merge(
+                json!({"metadata": {"annotations": {ANNOTATION_KEYS_SAVED: version.to_string()}}}),
+            );
+            api.patch_metadata(name, &PatchParams::default(), &saved)
+                .await?;
+        }
+        Ok(())
     }
 
     /// Stores the `copy` encrypted, and deletes the plain keys. Whoever can open backups has these keys anyway.
@@ -192,6 +214,25 @@ impl State {
             crate::domain::shell_word(&kubeconfig)
         )
     }
+}
+
+/// Whether the copy of the `keys` and the kubeconfig have followed the last step of a rotation.
+async fn is_current(
+    keys: &Keys,
+    admin: &Access,
+    api: &Api<Secret>,
+    name: &str,
+) -> Result<bool, Wait> {
+    let mut stored = Vec::new();
+    for key in rotation::Key::ALL {
+        stored.extend(api.get_opt(&rotation::secret(key).name(name)).await?);
+    }
+    let stored = Keys::new(String::new(), name, stored, None);
+    let ca = stored
+        .signer(Ca::Cluster)
+        .ok()
+        .filter(|_| !stored.steps().is_empty());
+    Ok(keys.steps() == stored.steps() && ca.is_none_or(|ca| ca.certificate_pem == admin.ca_pem))
 }
 
 /// The recipients of its backups. age cannot mix post-quantum keys with others.

@@ -149,8 +149,7 @@ impl Up<'_> {
 
     async fn update(&self, objects: Objects) -> Result<()> {
         let Self { site, request, .. } = self;
-        let access = site.access().await?;
-        let cluster = site.cluster(&access).await?;
+        let (access, cluster) = site.connect().await?;
         let (stored, pools) = self.stored(&cluster).await?;
         let operator = self.operator.of_running(stored.as_ref());
         let installed = operator.installed(&cluster).await?;

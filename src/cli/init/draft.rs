@@ -95,6 +95,7 @@ pub(super) fn manifest(
         ["    source:\n      url: {}\n", drain],
         &files,
     );
+    text.push_str("  encryption:\n    enabled: true\n");
     text.push_str("  # Hourly, encrypted, on these machines. To keep one elsewhere: seedbed backup now --output DIR\n  backup:\n    machines: {}\n    recipients:\n");
     for recipient in cluster.recipients {
         writeln!(text, "    - {}", scalar(recipient))?;

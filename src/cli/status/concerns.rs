@@ -3,12 +3,14 @@
 use kube::ResourceExt;
 
 use super::overview::{Backups, Pool};
-use crate::conditions::{READY, is_true};
+use crate::conditions::{CERTIFICATES_VALID, READY, is_true};
 use crate::crd::{ComponentStatus, ControlPlaneStatus, NodePool};
 use crate::domain::NodeName;
+use crate::objects::names::ANNOTATION_KEYS_SAVED;
 use crate::ops::completion::is_script;
 use crate::ops::operator::RELEASE;
 use crate::ops::protection;
+use crate::ops::rotate;
 use crate::report::control_plane::View;
 
 /// Those that the ControlPlane alone shows.
@@ -25,6 +27,7 @@ pub(super) fn of_control_plane(view: &View) -> Vec<String> {
             .filter(|status| is_true(&status.conditions, READY))
             .filter_map(|status| status.endpoint_change.clone()),
     );
+    concerns.extend(of_keys(view));
     // The summary has the cause if a pod fails, or if no Node is Ready.
     let status = view.control_plane.status.as_ref();
     if let Some(status) =
@@ -38,6 +41,29 @@ pub(super) fn of_control_plane(view: &View) -> Vec<String> {
         );
     }
     concerns
+}
+
+/// A CA that ends within a year, and a `keys.age` from before the last rotation.
+fn of_keys(view: &View) -> Vec<String> {
+    let Some(status) = &view.control_plane.status else {
+        return Vec::new();
+    };
+    let notes = status
+        .conditions
+        .iter()
+        .filter(|it| it.type_ == CERTIFICATES_VALID);
+    let ending = notes
+        .filter(|it| it.message.starts_with("CA "))
+        .map(|it| it.message.clone());
+    let saved = view.control_plane.annotations().get(ANNOTATION_KEYS_SAVED);
+    let saved = saved.and_then(|text| text.parse().ok()).unwrap_or(0);
+    let is_stale = status.self_hosted == Some(true)
+        && rotate::under_way(status).is_none()
+        && saved < rotate::version(status);
+    let stale = is_stale.then(|| {
+        "keys.age is older than the cluster's keys; seedbed up brings it up to date".to_owned()
+    });
+    ending.chain(stale).collect()
 }
 
 fn of_component(component: &ComponentStatus, status: &ControlPlaneStatus) -> Option<String> {

@@ -145,6 +145,7 @@ pub(super) fn empty() -> ControlPlaneSpec {
         machine_config: None,
         rollout: None,
         backup: None,
+        encryption: None,
         ignore_checks: None,
         paused: None,
     }

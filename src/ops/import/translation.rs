@@ -130,6 +130,8 @@ fn control_plane(
             ..cluster.dns
         }),
         certificates: said(Certificates {
+            rotation: None,
+            extend_cas_after: None,
             key_algorithm: key_algorithm(
                 &defaults,
                 cluster.encryption_algorithm,

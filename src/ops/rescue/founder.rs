@@ -63,7 +63,8 @@ pub(super) async fn deliver(rescue: &Rescue<'_>, approved: &Approved) -> Result<
         .source(approved)
         .await?
         .ok_or("a new founder needs a backup")?;
-    let (keys, mut manifest) = (source.keys(site), site.manifest.clone());
+    let (mut keys, mut manifest) = (source.keys(site), site.manifest.clone());
+    keys.take_newer(&rescue.keys);
     stored::add_references(&mut manifest, &source.capsule);
     let object = &mut manifest.control_planes[0];
     object.status = Some(crd::ControlPlane::status_with(
@@ -95,6 +96,7 @@ pub(super) async fn deliver(rescue: &Rescue<'_>, approved: &Approved) -> Result<
             state: InitialClusterState::Existing,
         },
     };
+    credentials.state.complete(&mut objects.control_planes[0]);
     let mut rendered =
         machines::render(&objects, |_| Ok::<_, Infallible>(&credentials), None)?.remove(0);
     let config = rendered

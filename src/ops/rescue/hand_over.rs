@@ -3,8 +3,10 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 
+use crate::controllers::owned_secrets::owner_reference;
+use crate::ops::keys::is_newer;
 use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::Node;
+use k8s_openapi::api::core::v1::{Node, Secret};
 use kube::api::{ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, Client, Resource, ResourceExt};
 use serde_json::json;
@@ -75,6 +77,35 @@ impl<'a> HandOver<'a> {
         Ok(self.rescue.cluster.wait(name, recorded).await? == Some(new))
     }
 
+    /// A restore brings back data, and never a key that was rotated since.
+    pub(super) async fn keep_keys(&self) -> Result<()> {
+        let (name, params) = (self.rescue.site.name(), PostParams::default());
+        let keep = async |client: Client| {
+            let (api, object) = (
+                self.api::<Secret>(&client),
+                self.api::<ControlPlane>(&client).get(name).await?,
+            );
+            for (_, present, _) in self.rescue.keys.rotated() {
+                let stored = api.get_opt(&present.name_any()).await?;
+                if !is_newer(present, stored.as_ref()) {
+                    continue;
+                }
+                let mut secret = present.clone();
+                secret.metadata.owner_references =
+                    owner_reference(&object).ok().map(|owner| vec![owner]);
+                (secret.metadata.uid, secret.metadata.namespace) = (None, None);
+                secret.metadata.resource_version =
+                    stored.and_then(|stored| stored.metadata.resource_version);
+                match secret.metadata.resource_version {
+                    Some(_) => api.replace(&secret.name_any(), &params, &secret).await?,
+                    None => api.create(&params, &secret).await?,
+                };
+            }
+            Ok(())
+        };
+        Ok(self.rescue.cluster.wait(name, keep).await?)
+    }
+
     /// The objects in a survivor's data are up to date. Those in a backup get the manifest's specs and the machines' versions.
     pub(super) async fn update(&self, approved: &Approved) -> Result<()> {
         let Rescue {
@@ -110,6 +141,11 @@ impl<'a> HandOver<'a> {
             let mut stored = api.get(name).await?;
             object.status = stored.status.take();
             versions::raise(&mut object, survey);
+            object.spec.encryption = object
+                .spec
+                .encryption
+                .take()
+                .or(stored.spec.encryption.clone());
             // The endpoint of the backup may be gone with its machines.
             let mut endpoints = Endpoints::of(&object);
             endpoints.publish_at_once();

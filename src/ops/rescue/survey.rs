@@ -13,8 +13,8 @@ use crate::deliver::{Host, SshError};
 use crate::domain::show;
 use crate::membership::quorum;
 use crate::ops::Result;
-use crate::ops::keys::is_same_ca;
 use crate::ops::site::Site;
+use crate::pki::share_a_key;
 use crate::pki::{certificates_in_der, common_name, is_issued_by, valid_until};
 use crate::runtime::clock::Clock;
 
@@ -210,7 +210,7 @@ async fn state(site: &Site, host: &Host, ca_pem: &str) -> Result<State> {
     let ca = facts.all("ca").collect::<Vec<_>>().join("\n");
     Ok(match ca.is_empty() {
         true => State::Blank(facts),
-        false if is_same_ca(&ca, ca_pem) => State::Own(facts),
+        false if share_a_key(&ca, ca_pem) => State::Own(facts),
         false => State::Foreign,
     })
 }
