@@ -27,6 +27,7 @@ recovery  e2e       rescue temporary_seed restore moves membership reprovision
 workloads e2e       workloads flux
 servers   e2e       awkward_servers awkward_backups servers::up_says
 endpoints e2e       endpoints runtime
+rotation  e2e       rotation
 rollouts  e2e       in_place etcd_in_place kubelet worker_kubelets hosts agent renewal
 upgrades  e2e       upgrade older_release earlier_build etcd_reimaged servers::a_cluster_upgrades adoption::an_adopted
 layouts   e2e       hardened external_etcd ip_families keyless any_order field_cases stock_kubeadm servers::a_cluster_with

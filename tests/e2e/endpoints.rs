@@ -9,9 +9,8 @@ use testbed::clients::{Changes, Load, SOME};
 use testbed::machine::Machine;
 use testbed::servers::Servers;
 use testbed::wait::block_until;
-use testbed::{by_kubeadm, checkout, progress};
+use testbed::{Component, by_kubeadm, checkout, progress};
 
-use crate::minimal;
 use crate::servers::{Site, UP, on_servers};
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads::{application_works, is_healthy, start_application};
@@ -112,7 +111,8 @@ fn one_server_of_an_earlier_build_grows_to_three_and_changes_its_endpoint() {
 fn an_adopted_server_without_an_endpoint_grows_to_three() {
     on_servers(4, "", |site| {
         let servers = &site.servers.servers;
-        let _balancer = by_kubeadm::cluster(site.state, &site.servers, [1, 1], minimal::VERSION)?;
+        let version = format!("v{}", Component::Kubernetes.version()?);
+        let _balancer = by_kubeadm::cluster(site.state, &site.servers, [1, 1], &version)?;
         site.run(
             "seedbed adopt ubuntu@10.0.0.11 >cluster.yaml && seedbed adopt -f cluster.yaml --yes",
         )?;

@@ -64,6 +64,7 @@ mod renewal;
 mod reprovision;
 mod rescue;
 mod restore;
+mod rotation;
 mod runtime;
 mod scan;
 mod servers;

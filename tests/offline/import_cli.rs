@@ -205,13 +205,7 @@ fn what_seedbed_says_in_another_way_is_translated() {
     let patch = "spec: {containers: [{name: etcd, startupProbe: {failureThreshold: 61}}]}";
     assert_eq!(spec["patches"][3]["patch"], patch);
     let notes = translation.notes.join("\n");
-    for said in [
-        "v1.37.1_vendor.1",
-        "10.0.0.1/8",
-        "8760h",
-        "3.5.24-0",
-        "spec.endpoint: is not set",
-    ] {
+    for said in ["v1.37.1_vendor.1", "10.0.0.1/8", "8760h", "3.5.24-0"] {
         assert!(notes.contains(said), "{said} in {notes}");
     }
 }

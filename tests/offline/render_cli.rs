@@ -88,12 +88,8 @@ fn what_may_be_a_mistake_gets_a_warning() {
         rendered(&manifest, &folder.path().join("out"), None)
     };
     let found = said("nope.crt", serde_json::json!({}));
-    for words in [
-        "tls-cert-file needs \"/etc/kubernetes/pki/nope.crt\"",
-        "spec.endpoint: is not set",
-    ] {
-        assert!(found.contains(words), "{found}");
-    }
+    let words = "tls-cert-file needs \"/etc/kubernetes/pki/nope.crt\"";
+    assert!(found.contains(words), "{found}");
     for (name, config) in [
         ("apiserver.crt", serde_json::json!({})),
         (

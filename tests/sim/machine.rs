@@ -13,7 +13,7 @@ use seedbed::machine::{
     AGENT_FOLDER, AGENT_MANIFEST, BOOTSTRAP_KUBECONFIG, MachinePod, ReportedFile, lasting,
 };
 use seedbed::objects::names;
-use seedbed::pki::{certificates_in_der, secret_names, valid_until};
+use seedbed::pki::{certificates_in_der, is_issued_by, secret_names, valid_until};
 
 use crate::agent::Agent;
 use crate::seed::Seed;
@@ -123,8 +123,10 @@ impl Listener {
     }
 
     pub fn is_signed_by(&self, ca_pem: &str) -> bool {
-        // Either may be a bundle.
-        self.ca_pem.contains(ca_pem.trim()) || ca_pem.contains(self.ca_pem.trim())
+        // The first saves the time for a signature.
+        self.ca_pem == ca_pem
+            || crate::rotation::blocks(ca_pem)
+                .any(|ca| is_issued_by(&self.certificate, ca.as_bytes()))
     }
 }
 

@@ -24,6 +24,7 @@ mod interrupted;
 mod kstatus;
 mod machine;
 mod network;
+mod rotation;
 mod script;
 mod seed;
 mod servers;

@@ -48,6 +48,11 @@ pub fn run(scenario: &str) -> String {
     played(scenario).text.clone()
 }
 
+/// The world at the end of a scenario.
+pub fn world(scenario: &str) -> World {
+    played(scenario).world.clone()
+}
+
 /// Plays a script that has no file. Returns it with its transcript.
 pub fn told(text: &str) -> String {
     play("this script", text).text

@@ -95,6 +95,21 @@ fn owners(object: &Object) -> &[Value] {
 
 /// Answers a request of the operator. Panics if it writes a status that breaks a rule that pipelines rely on.
 pub fn serve(world: &mut World, request: &Request) -> Result<Response, Failure> {
+    match world
+        .secret_writes_left
+        .as_mut()
+        .filter(|_| request.writes())
+    {
+        Some(0) => {
+            return Err(Failure(
+                500,
+                "InternalError",
+                "the operator has died".to_owned(),
+            ));
+        }
+        Some(left) if request.id.kind == "Secret" => *left -= 1,
+        _ => {}
+    }
     if !request.writes() {
         return request.read(&mut world.seed.store);
     }

@@ -181,6 +181,19 @@ impl Workload {
         is_installed
     }
 
+    pub fn publish_front_proxy(&mut self, bundle: &str, now: Timestamp) {
+        let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "data": {"requestheader-client-ca-file": bundle}});
+        self.store.put(
+            &Id::new(
+                "ConfigMap",
+                "kube-system",
+                "extension-apiserver-authentication",
+            ),
+            map,
+            now,
+        );
+    }
+
     pub fn end_pod(&mut self, pod: &str) {
         self.store.delete(&pod_id(pod));
     }

@@ -28,6 +28,8 @@ pub struct World {
     pub agents_take: Duration,
     /// The API servers on the machines serve the objects of the seed, too.
     pub is_own_seed: bool,
+    /// After so many writes of Secrets, the operator is as good as dead: the seed takes no write any more.
+    pub secret_writes_left: Option<u32>,
     pub log: Log,
 }
 
@@ -55,6 +57,7 @@ impl World {
             workloads: BTreeMap::new(),
             agents_take: Duration::ZERO,
             is_own_seed: false,
+            secret_writes_left: None,
             log: Log::default(),
         }
     }

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use seedbed::machine::host::{HostChange, HostReport};
 use seedbed::machine::notes::{Confirmation, is_optional_key, note_path};
-use seedbed::machine::{Change, ETCD_GUARD, ReportedFile};
+use seedbed::machine::{Change, ETCD_GUARD, ReportedFile, keys};
 use serde_json::json;
 
 use super::make;
@@ -33,8 +33,13 @@ pub fn report(machine: &Machine, query: Option<&str>, now: Timestamp) -> Respons
         .read(&seedbed::machine::MachinePod::ApiServer.manifest());
     let api_server_version =
         manifest.and_then(|it| seedbed::machine::host::api_server_version(&it));
+    let keys = machine
+        .disk
+        .read(keys::PATH)
+        .map(|text| serde_json::from_slice::<keys::Keys>(&text).unwrap());
     report["host"] = json!(HostReport {
         api_server_version,
+        keys: keys.unwrap_or_default().steps,
         ..host.unwrap_or_default()
     });
     respond(200, report.to_string())

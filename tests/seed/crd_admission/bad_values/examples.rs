@@ -38,6 +38,12 @@ pub fn of(kind: &str) -> Vec<Value> {
             minimal::three_machines(
                 json!({"spec": {"agent": agent(), "backup": other_backup(json!({"machines": {}}))}}),
             ),
+            minimal::three_machines(json!({"spec": {
+                "agent": agent(),
+                "certificates": rotation(),
+                "encryption": {"enabled": true},
+                "endpoint": {"host": "198.18.0.11", "nodeLocal": {}},
+            }})),
         ],
         "EtcdCluster" => {
             let machine = json!({
@@ -45,7 +51,7 @@ pub fn of(kind: &str) -> Vec<Value> {
                 "taints": taints(), "caDirectories": ["/etc/pki/tls/certs"], "providerID": "metal:///etcd-1",
             });
             let spec = json!({
-                "machines": [machine], "machineConfig": references(), "rollout": {"drain": "Minor"},
+                "machines": [machine], "machineConfig": references(), "rollout": {"drain": "Minor"}, "certificates": rotation(),
             });
             let stores = [json!({"volume": {}}), own_ca()]
                 .map(|store| json!({"backup": other_backup(store)}));
@@ -88,6 +94,11 @@ fn own_ca() -> Value {
 fn other_backup(mut fields: Value) -> Value {
     fields["recipients"] = json!([format!("age1{}", "q".repeat(58))]);
     fields
+}
+
+fn rotation() -> Value {
+    let time = "2027-01-31T02:00:00Z";
+    json!({"rotation": {"after": time, "keys": ["ClusterCA"]}, "extendCAsAfter": time})
 }
 
 fn control_plane() -> Value {
@@ -296,7 +307,7 @@ fn patches() -> Value {
 }
 
 fn machine_config() -> Value {
-    let file = json!({"template": "https://mirror.example.net/{version}", "sha256": {"amd64": "0".repeat(64)}});
+    let file = json!({"template": "https://mirror.example.net/{version}", "sha256": {"amd64": "0".repeat(64)}, "version": "2.3.4"});
     json!({
         "files": [{"path": "/etc/a", "permissions": "0644", "owner": "root:root", "content": "a", "restart": ["kubelet"]}],
         "format": "CloudConfig",
