@@ -1,6 +1,6 @@
 # The least that can be said: one machine, everything else by default. A single machine needs no
-# endpoint, since its own address serves. An endpoint cannot be added later: give one from the start
-# where the cluster may grow. Apply it in a namespace that the operator watches:
+# endpoint, since its own address serves. Add one when the cluster grows.
+# Apply it in a namespace that the operator watches:
 #   kubectl -n clusters apply -f examples/minimal.yaml
 apiVersion: seedbed.dev/v1alpha1
 kind: ControlPlane
