@@ -34,6 +34,22 @@ import_image() {
     ctr -n k8s.io images label "$2" io.cri-containerd.pinned=pinned >/dev/null
 }
 
-/bin/sh "$1" "$2"
-[ ! "$3" ] || import_image "$3" "$4"
+# Such a worker reaches the API through its agent, so its script only ends once it has the image.
+waits_for_forwarder() {
+    [ -e /etc/seedbed/forwarder.json ] && [ -e /etc/kubernetes/kubelet.conf ] && systemctl is-active -q kubelet &&
+        ctr version >/dev/null 2>&1
+}
+
+/bin/sh "$1" "$2" &
+script=$!
+lacks=$3
+while [ "$lacks" ] && kill -0 $script 2>/dev/null; do
+    if waits_for_forwarder; then
+        import_image "$3" "$4"
+        lacks=
+    fi
+    sleep 0.2
+done
+wait $script
+[ ! "$lacks" ] || import_image "$3" "$4"
 : >$folder/done
