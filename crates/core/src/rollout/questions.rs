@@ -3,7 +3,7 @@
 use super::facts::{Facts, Kind, Running, Serving};
 use crate::crd::{RolloutApproval, RolloutPlan, RolloutStrategy};
 use crate::domain::sha256_hex;
-use crate::machine::{binding, keys};
+use crate::machine::{binding, keys, virtual_ip};
 use crate::membership::quorum;
 use crate::objects::names;
 
@@ -81,7 +81,13 @@ fn is_later_step(machine: &Serving) -> bool {
         .in_place
         .iter()
         .flat_map(|due| due.steps.iter().chain(&due.kubelet));
-    steps.any(|step| step.contains(keys::PATH) || step.contains(binding::PATH))
+    let paths = [
+        keys::PATH,
+        binding::PATH,
+        virtual_ip::SETTINGS,
+        virtual_ip::FORWARDER,
+    ];
+    steps.any(|step| paths.iter().any(|path| step.contains(path)))
 }
 
 /// What a person has to approve, with the command for it; `None` if there is nothing.
