@@ -85,7 +85,7 @@ fn fetch(state: &Path, program: Program, release: &Release) -> Result<Vec<(PathB
     let (download, mut found) = (folder.join("download"), String::new());
     program::download(&url, |from| program::receive(from, &mut File::create(&download)?).map(|hash| found = hash))?;
     if expected != Some(&found) {
-        return Err(format!("{url} has the SHA-256 {found}, which is not that in {field}"));
+        return Err(format!("{field}.sha256 does not match {url}, which has {found}"));
     }
     let binaries = folder.join(if program == Program::Containerd { "bin" } else { "" });
     if program == Program::Runc {
