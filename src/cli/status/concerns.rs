@@ -1,11 +1,13 @@
 //! What a person has to do beside the control plane: about backups, DNS, the network and workers. Pure.
 
+use std::time::Duration;
+
 use kube::ResourceExt;
 
 use super::overview::{Backups, Pool};
 use crate::conditions::{CERTIFICATES_VALID, READY, is_true};
 use crate::crd::{ComponentStatus, ControlPlaneStatus, NodePool};
-use crate::domain::NodeName;
+use crate::domain::{NodeName, parse_go_duration};
 use crate::objects::names::ANNOTATION_KEYS_SAVED;
 use crate::ops::completion::is_script;
 use crate::ops::operator::RELEASE;
@@ -48,12 +50,16 @@ fn of_keys(view: &View) -> Vec<String> {
     let Some(status) = &view.control_plane.status else {
         return Vec::new();
     };
+    // A CA that was only made for a year would never be in order.
+    let given = view.control_plane.spec.certificates.as_ref();
+    let validity = given.and_then(|it| parse_go_duration(it.ca_validity.as_deref()?).ok());
+    let is_short = validity.is_some_and(|validity| validity < Duration::from_hours(2 * 365 * 24));
     let notes = status
         .conditions
         .iter()
         .filter(|it| it.type_ == CERTIFICATES_VALID);
     let ending = notes
-        .filter(|it| it.message.starts_with("CA "))
+        .filter(|it| it.message.starts_with("CA ") && !is_short)
         .map(|it| it.message.clone());
     let saved = view.control_plane.annotations().get(ANNOTATION_KEYS_SAVED);
     let saved = saved.and_then(|text| text.parse().ok()).unwrap_or(0);
