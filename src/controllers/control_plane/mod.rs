@@ -79,7 +79,13 @@ pub async fn reconcile(
     if let Some(hold) = self_hosted::restored(&object, context).await? {
         return update_status(&object, &Progress::Paused(hold), None, context).await;
     }
-    if let Some(pause) = kept::take_back(&*object, permit, &context.memory.kept, context).await? {
+    let taken_back = Box::pin(kept::take_back(
+        &*object,
+        permit,
+        &context.memory.kept,
+        context,
+    ));
+    if let Some(pause) = taken_back.await? {
         return Ok(pause);
     }
     let (mut observed, unchanged) = match observe::unchanged(&object, context).await? {
@@ -94,7 +100,9 @@ pub async fn reconcile(
     act::resume_etcd(&object, &mut observed.etcd, context).await?;
     act::announce_upgrade(&object, &mut observed.etcd, context).await?;
     let halt = match Box::pin(prepare(&mut observed, unchanged, context)).await? {
-        Ok(prepared) => return look_after(&observed, prepared, None, permit, context).await,
+        Ok(prepared) => {
+            return Box::pin(look_after(&observed, prepared, None, permit, context)).await;
+        }
         Err(halt) => halt,
     };
     if let Some(refused) = halt.refused(&object)
@@ -102,7 +110,7 @@ pub async fn reconcile(
         && let Ok(prepared) = Box::pin(prepare(&mut last, None, context)).await?
     {
         drop((observed, halt));
-        return look_after(&last, prepared, Some(&refused), permit, context).await;
+        return Box::pin(look_after(&last, prepared, Some(&refused), permit, context)).await;
     }
     context.release_reservation();
     update_status(&object, &halt.progress(&observed), None, context).await

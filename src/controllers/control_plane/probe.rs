@@ -92,11 +92,8 @@ pub async fn probe(
             let problem = format!("holding the cluster's own ControlPlane: {error}");
             live.problems.push(problem);
         }
-        if control_plane
-            .files
-            .iter()
-            .any(|file| file.path == virtual_ip::SETTINGS)
-        {
+        let mut files = control_plane.files.iter();
+        if files.any(|file| file.path == virtual_ip::SETTINGS) {
             live.virtual_ip = workload::virtual_ip(&client).await;
         }
         if is_rolling {

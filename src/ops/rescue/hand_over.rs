@@ -115,7 +115,7 @@ impl<'a> HandOver<'a> {
             request,
             ..
         } = self.rescue;
-        let (name, founder) = (site.name(), approved.founder()?);
+        let founder = approved.founder()?;
         let answering = survey.machines.iter().filter(|one| one.facts().is_some());
         if approved.backup().is_some() || answering.clone().any(Machine::is_blank) {
             // Blank machines can only get this build, and a backup may have an older one.
@@ -133,9 +133,15 @@ impl<'a> HandOver<'a> {
                 label_founder(&client, &founder.name).await
             })
             .await?;
-        if approved.backup().is_none() {
-            return Ok(());
+        match approved.backup() {
+            Some(_) => self.update_specs().await,
+            None => Ok(()),
         }
+    }
+
+    async fn update_specs(&self) -> Result<()> {
+        let (site, survey, cluster) = (self.rescue.site, &self.rescue.survey, &self.rescue.cluster);
+        let name = site.name();
         let raise = async |client: Client| {
             let (api, mut object) = (self.api::<ControlPlane>(&client), site.object().clone());
             let mut stored = api.get(name).await?;
