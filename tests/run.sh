@@ -27,6 +27,7 @@ recovery  e2e       rescue temporary_seed restore moves membership reprovision
 workloads e2e       workloads flux
 servers   e2e       awkward_servers awkward_backups servers::up_says
 endpoints e2e       endpoints runtime
+rotation  sim       rotation
 rotation  e2e       rotation
 rollouts  e2e       in_place etcd_in_place kubelet worker_kubelets hosts agent renewal
 upgrades  e2e       upgrade older_release earlier_build etcd_reimaged servers::a_cluster_upgrades adoption::an_adopted
@@ -192,7 +193,7 @@ search() {
 
 # Their clock is simulated, so they can wait for whatever CPU time other tests leave.
 scenarios() {
-    "${programs[sim]}"
+    "${programs[sim]}" --skip rotation::
 }
 
 # Runs each crate's unit tests in its folder, as Cargo does: proptest looks for its regressions there.

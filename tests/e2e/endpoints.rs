@@ -76,6 +76,7 @@ fn one_server_of_an_earlier_build_grows_to_three_and_changes_its_endpoint() {
         since.calls(servers)?.check_none_failed()?;
         the_first_goes_off(site)?;
         servers[0].boot()?;
+        site.run("kubectl -n clusters annotate nodepool prod-workers seedbed.dev/protected=true")?;
         is_healthy(site)?;
 
         let kubeconfig = laptop.file("/root/prod.seedbed/kubeconfig");
@@ -229,6 +230,8 @@ fn the_first_goes_off(site: &Site) -> Result<()> {
     site.servers.servers[0].power_off()?;
     site.awaits("{.status.readyMachines}", "2/3")?;
     worker_reaches_the_api(site)?;
+    // Kubernetes would wait five minutes.
+    site.run("kubectl delete pods --field-selector spec.nodeName=server-1 --force")?;
     application_works(site)
 }
 

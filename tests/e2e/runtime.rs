@@ -38,10 +38,7 @@ fn a_patch_restarts_no_pod_and_a_wrong_one_leaves_a_working_machine() {
             "next",
             "talker",
         )?;
-        fails(
-            site,
-            "which is not that in spec.machineConfig.installation.containerd",
-        )?;
+        fails(site, "installation.containerd.sha256 does not match")?;
         site.run("kubectl apply -f cluster.yaml")?;
         give(
             site,
@@ -63,6 +60,7 @@ fn a_patch_restarts_no_pod_and_a_wrong_one_leaves_a_working_machine() {
             "next",
             "next",
         )?;
+        approve(site)?;
         runs_the_next(site, "server-1")?;
         ensure!(site.run(CONTAINERS)? == before, "a container has restarted");
         since.calls(servers)?.check_none_failed()?;
@@ -95,7 +93,7 @@ fn a_patch_restarts_no_pod_and_a_wrong_one_leaves_a_working_machine() {
         );
         servers[1].boot()?;
         runs_the_next(site, "server-2")?;
-        site.run("kubectl rollout restart deployment web && kubectl rollout status deployment web --timeout 3m")?;
+        site.run("kubectl delete pods -l app=web")?;
         application_works(site)?;
 
         servers[0].shell_output("mkdir -p /var/lib/dpkg/info && printf 'Package: runc\\nStatus: install ok installed\\nVersion: 1\\nArchitecture: all\\nMaintainer: -\\nDescription: -\\n\\n' >>/var/lib/dpkg/status && \
@@ -108,6 +106,7 @@ fn a_patch_restarts_no_pod_and_a_wrong_one_leaves_a_working_machine() {
             "talker",
             "talker",
         )?;
+        approve(site)?;
         site.awaits(
             "{.status.machines[0].message}",
             "left alone, because Seedbed has not installed it: runc; upgrade it with its package",
@@ -155,5 +154,12 @@ fn runs_the_next(site: &Site, node: &str) -> Result<()> {
         ensure!(runs.ends_with(NEXT), "{runs}");
         site.run("seedbed plan prod && seedbed plan prod-workers")
             .map(drop)
+    })
+}
+
+/// The only server changes once a person has agreed.
+fn approve(site: &Site) -> Result<()> {
+    block_until("the question", MACHINES_LIMIT, || {
+        site.run("seedbed plan prod | grep -o 'kubectl -n clusters annotate .*' >approval && bash approval").map(drop)
     })
 }

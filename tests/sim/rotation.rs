@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use seedbed::machine::ReportedFile;
 use seedbed::pki::{certificates_in_der, is_issued_by};
 
 use crate::machine::Disk;
@@ -53,13 +54,6 @@ async fn whatever_signs_is_trusted_everywhere_and_no_old_copy_brings_a_key_back(
         follow(&mut simulation).await,
         ["Trusting", "Switching", "Retiring"]
     );
-    let disks = |world: &World| -> Vec<_> {
-        world
-            .machines
-            .values()
-            .flat_map(|it| it.disk.files().cloned())
-            .collect()
-    };
     let before = disks(&simulation.world.lock());
     {
         let mut world = simulation.world.lock();
@@ -90,6 +84,14 @@ async fn whatever_signs_is_trusted_everywhere_and_no_old_copy_brings_a_key_back(
     assert!(after == before, "{told}");
 }
 
+fn disks(world: &World) -> Vec<ReportedFile> {
+    world
+        .machines
+        .values()
+        .flat_map(|it| it.disk.files().cloned())
+        .collect()
+}
+
 async fn play(simulation: &mut Simulation, line: &str) -> String {
     command::carry_out(simulation, line, "")
         .await
@@ -101,12 +103,16 @@ async fn play(simulation: &mut Simulation, line: &str) -> String {
 async fn follow(simulation: &mut Simulation) -> Vec<String> {
     let (mut phases, mut told) = (Vec::<String>::new(), Vec::new());
     simulation.world.lock().secret_writes_left = Some(1);
-    for _ in 0..2000 {
+    let mut checked = Vec::new();
+    for _ in 0..3000 {
         told.extend(simulation.run(Duration::from_secs(2)).await);
         let (object, has_died) = {
             let mut world = simulation.world.lock();
-            assert_trusted(&world);
-            publish_front_proxy(&mut world);
+            if checked != disks(&world) {
+                assert_trusted(&world);
+                publish_front_proxy(&mut world);
+                checked = disks(&world);
+            }
             (
                 world.seed.get("ControlPlane", "prod").unwrap(),
                 world.secret_writes_left.replace(1) == Some(0),

@@ -97,6 +97,12 @@ impl Servers {
             r#"[ ! -e "$1/$2" ] || echo yes"# => {
                 return lines("has", state.uploads.get(arguments[1]).map(|_| "yes"));
             }
+            r#"[ ! -e "$1" ] || { cat "$1"; echo; }"# => {
+                return machine
+                    .and_then(|it| it.disk.text(arguments[0]))
+                    .unwrap_or_default()
+                    .to_owned();
+            }
             include_str!("../../src/deliver/start.sh") => {
                 deliver(&mut world, (&name, address), state, arguments)
             }
