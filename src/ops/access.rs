@@ -1,11 +1,14 @@
 //! Credentials for the API of a cluster.
 
+use std::net::SocketAddr;
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
 use secrecy::ExposeSecret;
 
+use crate::domain::HostPort;
 use crate::manifests::{self, KubeconfigCa, KubeconfigClient};
 use crate::pki::state::{self, SecretData};
 use crate::pki::{KeyPair, secret_names};
@@ -65,6 +68,17 @@ impl Access {
         let access = text.and_then(|text| Self::parse(&text.0));
         access.ok_or_else(|| {
             format!("Secret {name} has no kubeconfig; delete it, and the operator makes a new one")
+        })
+    }
+
+    /// The servers that the cluster had when this was saved.
+    pub(crate) fn servers(&self) -> impl Iterator<Item = HostPort> {
+        self.others.iter().filter_map(|(_, url)| {
+            let address: SocketAddr = url.strip_prefix("https://")?.parse().ok()?;
+            Some(HostPort {
+                host: address.ip().to_string(),
+                port: address.port(),
+            })
         })
     }
 

@@ -56,17 +56,22 @@ impl<'a> Cluster<'a> {
             |server: &HostPort| ssh.client(server, "kubernetes", &access.ca_pem, &access.identity);
         let machines = || control_plane.machines.iter().chain(&control_plane.spares);
         let host_of = |name: &str| hosts.iter().find(|host| host.name == name);
+        // The manifest may replace all of them.
+        let leaving = access
+            .servers()
+            .filter(|old| machines().all(|it| it.api_endpoint() != *old));
         let mut cluster = Self {
             control_plane,
             ssh,
             hosts,
-            clients: Vec::new(),
+            clients: leaving.map(|old| connect(&old)).collect::<Result<_, _>>()?,
         };
         let is_known =
             |name: &str| host_of(name).is_some_and(|host| ssh.has_tried(&host.destination));
         if !machines().all(|machine| is_known(machine.name.as_str())) {
-            let direct = machines().map(|machine| connect(&machine.api_endpoint()));
-            cluster.clients = direct.collect::<Result<_, _>>()?;
+            for machine in machines() {
+                cluster.clients.push(connect(&machine.api_endpoint())?);
+            }
             if cluster.ready().await.is_ok() {
                 return Ok(cluster);
             }

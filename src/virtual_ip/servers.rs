@@ -72,7 +72,18 @@ impl Servers {
         let parsed = Kubeconfig::from_yaml(kubeconfig).map_err(|_| "it is no kubeconfig")?;
         let config = Config::from_custom_kubeconfig(parsed, &KubeConfigOptions::default()).await?;
         let (known, servers) = &mut *lock(&self.listed);
-        servers.retain(|address, _| listed.contains(address));
+        // If all servers are replaced at once, the old ones serve until a new one does.
+        let is_ready = |server: &Server| {
+            lock(&server.readiness)
+                .as_ref()
+                .is_some_and(Readiness::is_ready)
+        };
+        let are_needed = !listed
+            .iter()
+            .filter_map(|address| servers.get(address))
+            .any(|it| is_ready(it));
+        servers
+            .retain(|address, server| listed.contains(address) || (are_needed && is_ready(server)));
         for address in listed {
             let mut config = config.clone();
             config.cluster_url = format!("https://{address}").parse()?;
