@@ -332,7 +332,15 @@ fn images_have_the_version_of_this_release() {
 #[test]
 fn decisions_are_numbered_once() {
     let mut numbers = BTreeSet::new();
-    for name in names("docs/adr") {
+    let index = read(Path::new("docs/adr").join("README.md"));
+    for name in names("docs/adr")
+        .into_iter()
+        .filter(|name| name != "README.md")
+    {
+        assert!(
+            index.contains(&format!("({name})")),
+            "{name} is not in the index"
+        );
         let number: u16 = name[..4]
             .parse()
             .unwrap_or_else(|_| panic!("{name} has no number"));
