@@ -221,6 +221,14 @@ fn an_adopted_cluster_is_upgraded_to_the_next_minor_release_with_its_worker() {
         let spec =
             json!({"version": minimal::VERSION, "kubelet": {"source": source}, "rollout": rollout});
         site.run(&patch(CONTROL_PLANE, &spec))?;
+        block_until("the hold for containerd 1.6", MACHINES_LIMIT, || {
+            let (_, said) = site.attempt(PLAN)?;
+            ensure!(said.contains("needs containerd"), "{said}");
+            Ok(())
+        })?;
+        site.run(&format!(
+            "kubectl -n clusters annotate {CONTROL_PLANE} seedbed.dev/skip-runtime-check=v1.37"
+        ))?;
         block_until("the upgrade", 2 * MACHINES_LIMIT, || {
             let versions = site
                 .run("kubectl get nodes -o jsonpath={.items[*].status.nodeInfo.kubeletVersion}")?;

@@ -115,10 +115,19 @@ fn an_adopted_server_without_an_endpoint_grows_to_three() {
         let version = format!("v{}", Component::Kubernetes.version()?);
         let _balancer = by_kubeadm::cluster(site.state, &site.servers, [1, 1], &version)?;
         site.run(
-            "seedbed adopt ubuntu@10.0.0.11 >cluster.yaml && seedbed adopt -f cluster.yaml --yes",
+            "seedbed adopt ubuntu@10.0.0.11 >cluster.yaml && seedbed adopt -f cluster.yaml --yes && sed -i 's/approval: Manual/approval: Automatic/' cluster.yaml",
         )?;
         for server in &servers[2..] {
             Servers::install_programs(server)?;
+            // This cluster has no network plugin that would do it.
+            let network = servers[0].shell_output("cat /etc/cni/net.d/10-pods.conflist")?;
+            let own = network.replace(
+                "10.244.0.",
+                &format!("10.244.{}.", server.name().trim_start_matches("server-")),
+            );
+            server.shell_output(&format!(
+                "mkdir -p /etc/cni/net.d && echo '{own}' >/etc/cni/net.d/10-pods.conflist"
+            ))?;
         }
         site.run(&format!(
             "{} && {}",
