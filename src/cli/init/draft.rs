@@ -230,7 +230,11 @@ impl<'a> Cluster<'a> {
                     "kubectl reaches it at {}. While that is down, use --context {}-{}; or set endpoint.host to a DNS name for all servers",
                     first.name, self.name, second.name
                 );
-                note(self.name, &advice);
+                let spare = format!(
+                    "{} is a spare, because etcd needs three servers to outlive one",
+                    second.name
+                );
+                note(self.name, if serving.len() > 2 { &advice } else { &spare });
                 format!(
                     "host: {}\n    nodeLocal: {{}}",
                     scalar(&first.address.addr().to_string())
