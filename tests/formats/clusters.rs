@@ -243,10 +243,32 @@ fn check_secrets(before: &[Value], now: &[Value]) -> Result<()> {
                 || copied(secret).is_none()
                 || copied(secret) != copied(now)
         });
+        kept.retain(|path| {
+            path != "/data/cluster.json"
+                || summary(secret).is_none()
+                || summary(secret) != summary(now)
+        });
         changed.extend(kept.iter().map(|path| format!("{}{path}", name(secret))));
     }
     ensure!(changed.is_empty(), "changed: {changed:#?}");
     Ok(())
+}
+
+/// The summary in a copy of the keys, without the endpoint, which has moved from what cannot change to what is published.
+fn summary(copy: &Value) -> Option<Value> {
+    let text = STANDARD
+        .decode(copy["data"]["cluster.json"].as_str()?)
+        .ok()?;
+    let mut summary: Value = serde_json::from_slice(&text).ok()?;
+    for (parent, field) in [
+        ("/immutable", "endpoint.host"),
+        ("/versions/published", "endpoint"),
+    ] {
+        if let Some(Value::Object(fields)) = summary.pointer_mut(parent) {
+            fields.remove(field);
+        }
+    }
+    Some(summary)
 }
 
 /// The Secrets in a copy of the keys, without the annotation that a CA gains when its cluster is next backed up.
