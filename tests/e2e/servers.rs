@@ -290,14 +290,19 @@ fn manages_itself(site: &Site) -> Result<()> {
     }
     // Through Flannel, from a machine to the pods of all others.
     site.run("kubectl -n kube-system rollout status deployment coredns --timeout=3m")?;
-    let pods = site.run(
-        "kubectl -n kube-system get pods -l k8s-app=kube-dns -o jsonpath={.items[*].status.podIP}",
-    )?;
-    for server in &site.servers.servers[..3] {
-        server.shell_output(&format!(
-            "for pod in {pods}; do ping -c 1 -w 20 $pod || exit; done"
-        ))?;
-    }
+    // A pod that was evicted to spread them is still listed for some seconds.
+    block_until("the pods of CoreDNS to answer", MACHINES_LIMIT, || {
+        let pods = site.run(
+            "kubectl -n kube-system get pods -l k8s-app=kube-dns -o jsonpath={.items[*].status.podIP}",
+        )?;
+        ensure!(pods.split_whitespace().count() == 2, "{pods}");
+        for server in &site.servers.servers[..3] {
+            server.shell_output(&format!(
+                "for pod in {pods}; do ping -c 1 -w 20 $pod || exit; done"
+            ))?;
+        }
+        Ok(())
+    })?;
 
     let plain = site.run("grep -rlE 'PRIVATE KEY|tls.key' prod.seedbed; ls prod.seedbed")?;
     ensure!(
