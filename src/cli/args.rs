@@ -97,16 +97,22 @@ impl StoreArgs {
     /// that in the manifest.
     pub(super) async fn open(
         &self,
-        name: &str,
+        name: Option<&str>,
         namespace: Option<&str>,
         ssh: &Ssh,
     ) -> Result<Option<Store>> {
         if let Some(directory) = &self.directory {
+            let name = name.ok_or("--directory needs the name of the cluster; give it as NAME")?;
             return Ok(Some(Store::directory(directory.clone(), None, name)?));
         } else if self.files.is_empty() {
             return Ok(None);
         }
         let manifest = manifest::as_written(&self.files)?;
+        let name = match (name, &manifest.control_planes[..]) {
+            (Some(name), _) => name,
+            (None, [only]) => only.metadata.name.as_deref().unwrap_or_default(),
+            (None, _) => return Err("the manifest has no single ControlPlane; give a NAME".into()),
+        };
         backups::of_manifest(&manifest, name, namespace, ssh)
             .await
             .map(Some)

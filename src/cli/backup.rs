@@ -96,9 +96,9 @@ struct Now {
 
 #[derive(Args)]
 struct Cluster {
-    /// Name of a ControlPlane, or else of an EtcdCluster.
-    name: String,
-    /// Namespace. Default: the current context's, or that in the manifest.
+    /// Name of a ControlPlane, or else of an EtcdCluster. Default: the only ControlPlane.
+    name: Option<String>,
+    /// Namespace. Default: that in the manifest, or the current context's, or else the only one that fits.
     #[arg(short, long)]
     namespace: Option<String>,
 }
@@ -163,15 +163,12 @@ async fn etcd_cluster(
 }
 
 async fn open(cluster: &Cluster, args: &StoreArgs, ssh: &Ssh) -> Result<Store, Box<dyn Error>> {
-    if let Some(store) = args
-        .open(&cluster.name, cluster.namespace.as_deref(), ssh)
-        .await?
-    {
+    let (name, namespace) = (cluster.name.as_deref(), cluster.namespace.as_deref());
+    if let Some(store) = args.open(name, namespace, ssh).await? {
         return Ok(store);
     }
-    let (client, namespace) =
-        seed::locate(Some(&cluster.name), cluster.namespace.as_deref()).await?;
-    let (etcd, inventory) = etcd_cluster(&client, &namespace, &cluster.name).await?;
+    let (client, namespace, name) = seed::choose(name, namespace).await?;
+    let (etcd, inventory) = etcd_cluster(&client, &namespace, &name).await?;
     let (secrets, name) = (
         Api::<Secret>::namespaced(client, &namespace),
         etcd.name_any(),

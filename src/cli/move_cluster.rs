@@ -126,7 +126,7 @@ async fn from_stored(args: &Move, mut target: Seed) -> Result<String> {
             let ssh = args.ssh.open()?;
             let store = args
                 .store
-                .open(name, args.namespace.as_deref(), &ssh)
+                .open(Some(name), args.namespace.as_deref(), &ssh)
                 .await?;
             let store = store.ok_or("--from-backup needs -f or --directory to find the backups")?;
             let backup = store
