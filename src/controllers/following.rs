@@ -21,6 +21,9 @@ use crate::workload::pages::pages;
 /// How many Nodes a message names.
 const NAMED: usize = 8;
 
+/// All that a machine lacks whose turn has not come yet.
+pub const NEW_FILES: &str = "it has yet to take its new files";
+
 /// What workers have to follow. `None`: it has never changed.
 pub fn hash(object: &ControlPlane) -> Option<String> {
     let endpoints = Endpoints::of(object);
@@ -39,7 +42,7 @@ pub fn lacks(report: &Result<Account, String>, trials: &[HostPort]) -> Option<St
         Err(why) => return Some(why.clone()),
     };
     if !account.has_followed() {
-        return Some("it has yet to take its new files".to_owned());
+        return Some(NEW_FILES.to_owned());
     }
     let fault = account.reach().map_or(
         Some("has an agent that is too old to try the endpoint"),

@@ -122,19 +122,22 @@ pub fn lagging(control_plane: &ControlPlane, live: &Live) -> Option<String> {
         let report = live.answers.agents.get(&machine.name).unwrap_or(&unasked);
         let down =
             || (!live.is_ready(&machine.name)).then(|| "its API server is not ready".to_owned());
+        let why = following::lacks(report, &[]).or_else(down)?;
         Some((
             report.is_ok(),
+            why == following::NEW_FILES,
             &machine.name,
-            following::lacks(report, &[]).or_else(down)?,
+            why,
         ))
     });
     // One that does not answer holds up the others.
-    let (count, (_, name, why)) = (lagging.clone().count(), lagging.min()?);
+    let (count, (_, is_in_line, name, why)) = (lagging.clone().count(), lagging.min()?);
     let all = control_plane.machines.len();
-    Some(format!(
-        "{name} ({} of {all} servers are done): {why}",
-        all - count
-    ))
+    let done = format!("{} of {all} done", all - count);
+    Some(match is_in_line {
+        true => format!("the servers to restart with the new keys ({done})"),
+        false => format!("{name} ({done}): {why}"),
+    })
 }
 
 /// Whether a backup or `keys.age` has the keys as they are now.
