@@ -50,20 +50,19 @@ async fn whatever_signs_is_trusted_everywhere_and_no_old_copy_brings_a_key_back(
         &format!("set ControlPlane prod spec.certificates={{rotation: {{after: '{now}'}}}}"),
     )
     .await;
+    // The status has the earliest phase of any key, and this operator dies before it can tell of the last one.
     assert_eq!(
-        follow(&mut simulation).await,
-        ["Trusting", "Switching", "Retiring"]
+        follow(&mut simulation).await[..2],
+        ["Trusting", "Switching"]
     );
     let before = disks(&simulation.world.lock());
     {
         let mut world = simulation.world.lock();
-        let retired = old[0].data("tls.crt").unwrap();
-        assert!(
-            world
-                .machines
-                .values()
-                .all(|it| it.disk.read(&format!("{PKI}/ca.crt")).unwrap() != retired)
-        );
+        let retired = String::from_utf8(old[0].data("tls.crt").unwrap()).unwrap();
+        for machine in world.machines.values() {
+            let trusted = machine.disk.text(&format!("{PKI}/ca.crt")).unwrap();
+            assert!(!trusted.contains(retired.trim()));
+        }
         // With an old CA, the operator would not even get a report.
         let now = world.clock.now();
         world
