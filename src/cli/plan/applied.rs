@@ -184,7 +184,7 @@ mod tests {
     fn each_worker_is_told_with_what_happens_to_it() {
         const RESTART: (&str, &str) = (
             "restart kubelet",
-            "(class Kubelet):\n  pods  run on; kubectl exec and logs fail there for some seconds\n",
+            "(class Kubelet):\n  pods  keep running; kubectl exec and logs fail there for some seconds\n",
         );
         const MINOR: (&str, &str) = (
             "drain, fetch kubelet v1.37.1, restart kubelet and all static pods",
@@ -198,21 +198,21 @@ mod tests {
             (
                 runs,
                 json!({"kubelet": kubelet}),
-                "one machine after another changes in place",
+                "updating machines in place",
                 Some(RESTART),
                 1,
             ),
             (
                 "v1.36.8",
                 json!({"version": runs}),
-                "one machine after another changes in place, v1.36.8 to v1.37.1",
+                "updating machines in place, v1.36.8 to v1.37.1",
                 Some(MINOR),
                 1,
             ),
             (
                 runs,
                 json!({"kubelet": kubelet, "rollout": {"approval": "Manual"}}),
-                "the plan has to be approved",
+                "waiting for approval",
                 Some(RESTART),
                 1,
             ),

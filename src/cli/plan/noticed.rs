@@ -17,8 +17,10 @@ const ETCD: (u32, u32) = (3, 6);
 const LEADER_MOVES: &str =
     "wait for less than a second when etcd's leader moves; one that is under way then may fail";
 
+const NO_DOWNTIME: &str = "no downtime";
+
 /// While a kubelet restarts.
-const EXEC_FAILS: &str = "run on; kubectl exec and logs fail there for some seconds";
+const EXEC_FAILS: &str = "keep running; kubectl exec and logs fail there for some seconds";
 
 /// The object whose machines change.
 #[derive(Clone, Copy)]
@@ -95,8 +97,7 @@ fn of_control_plane(spec: &ControlPlaneSpec, restarts: &Restarts) -> Vec<Notice>
         notices.push(("writes", writes(spec.replicas, restarts)));
     }
     if restarts.class > RolloutClass::Kubelet {
-        let text =
-            "may pause for up to 20 s, until a controller manager and a scheduler lead again";
+        let text = "may pause for up to 20 s";
         notices.push(("controllers", text.to_owned()));
     }
     notices.extend(pods(spec, restarts).map(|text| ("pods", text)));
@@ -120,10 +121,17 @@ fn api(spec: &ControlPlaneSpec, restarts: &Restarts) -> String {
     let delay = shutdown_delay(spec).as_secs();
     let (least, most) = restarts.api_server_away(spec);
     let is_elsewhere = !spec.has_stacked_etcd();
+    let endpoint = spec.endpoint.as_ref();
+    let is_forwarded =
+        endpoint.is_some_and(|it| it.virtual_ip.is_some() || it.node_local.is_some());
     let has_agents = spec.agent.as_ref().and_then(|agent| agent.enabled) == Some(true);
     match (restarts.class, spec.replicas, delay) {
         (RolloutClass::Machine, 1, _) if is_elsewhere => {
             "away until the only machine has booted again".to_owned()
+        }
+        (RolloutClass::Machine, 2.., 1..) if is_forwarded && has_agents && !is_elsewhere => NO_DOWNTIME.to_owned(),
+        (RolloutClass::Machine, 2.., _) | (_, 2.., 0) if is_forwarded => {
+            "requests to that machine fail for a few seconds".to_owned()
         }
         (RolloutClass::Machine, ..) if is_elsewhere => {
             "requests fail until the load balancer has noticed that the machine is off".to_owned()
@@ -135,11 +143,12 @@ fn api(spec: &ControlPlaneSpec, restarts: &Restarts) -> String {
             "requests may hang for up to a minute when the etcd member has gone, until the load balancer has noticed"
                 .to_owned()
         }
-        (_, 1, _) => format!("away until the only API server is back, most often for {least} to {most} s"),
+        (_, 1, _) => format!("away until the only API server is back, usually for {least} to {most} s"),
         (.., 0) => {
             "requests fail until the load balancer has noticed, because the API server closes its port at once".to_owned()
         }
-        _ if spec.endpoint.as_ref().is_some_and(|endpoint| endpoint.virtual_ip.is_some()) => "no request fails".to_owned(),
+        _ if endpoint.is_some_and(|it| it.node_local.is_some()) => format!("{NO_DOWNTIME}, except for clients outside the cluster that use this machine"),
+        _ if is_forwarded => NO_DOWNTIME.to_owned(),
         _ => format!("no request fails if the load balancer asks /readyz, and notices within {delay} s"),
     }
 }
@@ -150,13 +159,13 @@ fn pods(spec: &ControlPlaneSpec, restarts: &Restarts) -> Option<String> {
     let has_kubelet =
         steps.any(|step| matches!(step, PlanStep::Agent(RestartStep::Kubelet { .. })));
     Some(match restarts.class {
-        RolloutClass::Machine => "end on that machine".to_owned(),
+        RolloutClass::Machine => "stop on that machine".to_owned(),
         RolloutClass::AllPods => "restart on that machine".to_owned(),
         // The kubelet asks this API server whether a request is allowed.
         _ if restarts.ends(MachinePod::ApiServer) => {
             let (_, most) = restarts.api_server_away(spec);
             format!(
-                "run on; kubectl exec and logs may fail there, most often for less than {most} s"
+                "keep running; kubectl exec and logs may fail there, usually for less than {most} s"
             )
         }
         _ if has_kubelet => EXEC_FAILS.to_owned(),
@@ -170,7 +179,7 @@ fn of_etcd_cluster(spec: &EtcdClusterSpec, restarts: &Restarts) -> Vec<Notice> {
         (1, false) => Vec::new(),
         (1, true) => {
             let text = format!(
-                "away in every control plane on this etcd until its only member is back, most often for {least} to {most} s, and \
+                "away in every control plane on this etcd until its only member is back, usually for {least} to {most} s, and \
                  longer if it pulls another image"
             );
             vec![("API", text)]
@@ -230,8 +239,8 @@ mod tests {
             (3, json!({}), &API_SERVER_ONLY, "notices within 15 s"),
             (3, delay, &API_SERVER_ONLY, "notices within 70 s"),
             (3, kubeadm, &API_SERVER_ONLY, "closes its port at once"),
-            (1, json!({}), &API_SERVER_ONLY, "most often for 5 to 20 s"),
-            (1, json!({}), &WITH_ETCD, "most often for 8 to 26 s"),
+            (1, json!({}), &API_SERVER_ONLY, "usually for 5 to 20 s"),
+            (1, json!({}), &WITH_ETCD, "usually for 8 to 26 s"),
         ];
         for (replicas, spec, steps, says) in cases {
             let line = of(replicas, spec, RolloutClass::StaticPods, steps).remove(0);

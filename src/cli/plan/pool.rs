@@ -154,7 +154,7 @@ mod tests {
         let view = view("InPlace", "False", rollout("Rolling", changing, None));
         let steps = MINOR.join(", ");
         let expected = format!(
-            "NodePool clusters/workers: one machine after another changes in place, v1.36.8 to v1.37.1\n  \
+            "NodePool clusters/workers: updating machines in place, v1.36.8 to v1.37.1\n  \
              w-1   is being changed: {steps}\n  w-10  has not joined yet\n  w-2   outdated: {steps}\n  \
              w-3   outdated, left out: nothing listens\n\
              for each machine, clients notice (class AllPods):\n  pods  move to other workers first, as PodDisruptionBudgets \
@@ -182,7 +182,7 @@ mod tests {
             "machines": [{"name": "w-2", "steps": ["drain", "boot from new user data"]}],
         }});
         let imaged = view("Reprovision", "False", rollout);
-        let expected = "NodePool clusters/workers: one machine after another is reimaged, v1.36.8 to v1.37.1\n  \
+        let expected = "NodePool clusters/workers: reimaging machines one at a time, v1.36.8 to v1.37.1\n  \
              w-1   up to date\n  w-10  has not joined yet\n  \
              w-2   outdated, next: drain, boot from new user data\n  w-3   up to date\n\
              for each machine, clients notice (class Machine):\n  pods  move to other workers first, as PodDisruptionBudgets \

@@ -219,10 +219,10 @@ pub fn text(view: &View) -> String {
 pub(super) fn phase_in_words(phase: RolloutPhase, is_in_place: bool) -> &'static str {
     match phase {
         RolloutPhase::Idle => "up to date",
-        RolloutPhase::AwaitingApproval => "the plan has to be approved",
+        RolloutPhase::AwaitingApproval => "waiting for approval",
         RolloutPhase::AwaitingWindow => "the next machine waits for a maintenance window",
-        RolloutPhase::Rolling if is_in_place => "one machine after another changes in place",
-        RolloutPhase::Rolling => "one machine after another is reimaged",
+        RolloutPhase::Rolling if is_in_place => "updating machines in place",
+        RolloutPhase::Rolling => "reimaging machines one at a time",
         RolloutPhase::Held => "held",
         RolloutPhase::Failed => "the update failed on a machine, and the rollout has stopped",
     }

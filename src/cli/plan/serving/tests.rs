@@ -51,7 +51,7 @@ fn three_machines(runs: &str, differs: &Value) -> (String, u8) {
 fn an_argument_is_told_as_once_it_is_applied() {
     let argument = json!({"apiServer": {"extraArgs": [{"name": "v", "value": "4"}]}});
     let (text, code) = three_machines(minimal::VERSION, &argument);
-    let expected = "ControlPlane clusters/prod: one machine after another changes in place\n  \
+    let expected = "ControlPlane clusters/prod: updating machines in place\n  \
                     cp-1  outdated, next: restart kube-apiserver\n  \
                     cp-2  outdated: restart kube-apiserver\n  \
                     cp-3  outdated: restart kube-apiserver\n\
@@ -111,7 +111,7 @@ fn what_needs_no_restart_what_needs_a_boot_and_who_is_asked_is_told() {
 #[test]
 fn an_upgrade_is_told_by_its_first_release_and_by_all_that_clients_notice() {
     let (text, code) = three_machines("v1.36.8", &json!({"version": minimal::VERSION}));
-    let headline = "one machine after another changes in place, v1.36.8 to v1.37.1\n";
+    let headline = "updating machines in place, v1.36.8 to v1.37.1\n";
     assert!(text.contains(headline), "{text}");
     let first = "cp-1  outdated, next: stop kube-apiserver, restart etcd, restart kube-apiserver\n";
     assert!(text.contains(first), "{text}");
@@ -126,7 +126,7 @@ fn an_upgrade_is_told_by_its_first_release_and_by_all_that_clients_notice() {
 fn a_kubelet_that_somebody_has_yet_to_install_is_told() {
     let source = json!({"url": null, "manual": {}});
     let manual = json!({"version": minimal::VERSION, "kubelet": {"source": source}});
-    let rolling = "one machine after another changes in place, v1.37.0 to v1.37.1";
+    let rolling = "updating machines in place, v1.37.0 to v1.37.1";
     for (runs, headline, after, code) in [
         ("v1.37.0", rolling, "after that, ", 1),
         // Only the kubelet is left.
@@ -154,8 +154,8 @@ fn the_only_machine_is_asked_about() {
     let argument = json!({"etcd": {"extraArgs": [{"name": "max-txn-ops", "value": "256"}]}});
     let (text, code) = told(object, minimal::VERSION, &argument);
     for says in [
-        ": the plan has to be approved\n",
-        "  API          away until the only API server is back, most often for 8 to 26 s\n",
+        ": waiting for approval\n",
+        "  API          away until the only API server is back, usually for 8 to 26 s\n",
         "\nthe API is away while static pods of the only machine restart\n",
     ] {
         assert!(text.contains(says), "{text}");
@@ -186,7 +186,7 @@ fn an_etcd_cluster_is_told_alike() {
     };
     let argument = json!({"extraArgs": [{"name": "max-txn-ops", "value": "256"}]});
     let (text, code) = told("3.7.0", argument);
-    let expected = "EtcdCluster clusters/state: the plan has to be approved\n  \
+    let expected = "EtcdCluster clusters/state: waiting for approval\n  \
                     etcd-1  outdated, next: restart etcd\n\
                     for each machine, clients notice (class Etcd):\n  API  away ";
     assert!(text.starts_with(expected), "{text}");
@@ -202,7 +202,7 @@ fn an_etcd_cluster_is_told_alike() {
 /// They have no agents, and the status lists no spares.
 #[test]
 fn machines_of_an_etcd_cluster_are_reimaged_without_a_question_if_one_is_free() {
-    let reimaged = "/state: one machine after another is reimaged\n  etcd-1  outdated, next\n  \
+    let reimaged = "/state: reimaging machines one at a time\n  etcd-1  outdated, next\n  \
                     etcd-2  outdated\n";
     let asked =
         "\nno machine is free, so that losing one more stops etcd while a machine is reimaged\n";

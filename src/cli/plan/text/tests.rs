@@ -30,7 +30,7 @@ fn rollout(phase: &str) -> Value {
 #[test]
 fn each_machine_and_what_to_type_are_shown() {
     let object = object(rollout("AwaitingApproval"));
-    let expected = "ControlPlane clusters/prod: the plan has to be approved, v1.37.0 to v1.37.1\n  \
+    let expected = "ControlPlane clusters/prod: waiting for approval, v1.37.0 to v1.37.1\n  \
                     cp-1   outdated\n  cp-2   up to date\n  cp-3   outdated, next\n  cp-10  spare\n\
                     approve with: this\n";
     assert_eq!(text(&View::from(&object)), expected);
@@ -75,7 +75,7 @@ fn what_an_agent_does_is_shown_before_it_begins() {
     let has = |text: &str, line: &str| assert!(text.contains(line), "{text}");
     has(&text[0], &format!("cp-3   outdated, next: {steps}"));
     has(&text[0], "cp-2   up to date\n");
-    has(&text[1], "one machine after another changes in place");
+    has(&text[1], "updating machines in place");
     has(&text[1], &format!("cp-3   is being changed: {steps}"));
     has(&text[1], &format!("cp-1   outdated: {steps}"));
 }
@@ -113,10 +113,10 @@ fn machines_of_an_etcd_cluster_are_shown_alike() {
             }},
         },
     }));
-    let expected = "EtcdCluster clusters/state: one machine after another changes in place, 3.7.0 to 3.7.1\n  \
+    let expected = "EtcdCluster clusters/state: updating machines in place, 3.7.0 to 3.7.1\n  \
                     etcd-1  outdated, about to be changed: restart etcd\n\
                     for each machine, clients notice (class Etcd):\n  API  away in every control plane on this etcd until \
-                    its only member is back, most often for 3 to 6 s, and longer if it pulls another image\n";
+                    its only member is back, usually for 3 to 6 s, and longer if it pulls another image\n";
     assert_eq!(text(&View::from(&object)), expected);
     object.spec.agent = None;
     let text = text(&View::from(&object));
