@@ -21,7 +21,7 @@ const TTL: [Duration; 2] = [Duration::from_secs(60), Duration::from_secs(8760 * 
 /// Print a kubeconfig for the cluster of a ControlPlane.
 ///
 /// Without --user, it is that of the administrators. With it, a new certificate is signed with the cluster's CA, as by `kubeadm
-/// kubeconfig user`. Nobody can revoke a certificate, so keep --ttl short. A new user has no permissions until you bind a role.
+/// kubeconfig user`. Only `seedbed rotate` revokes certificates, so keep --ttl short. A new user has no permissions until you bind a role.
 #[derive(Args)]
 pub(super) struct Kubeconfig {
     /// Name of a ControlPlane. Default: the only cluster.
