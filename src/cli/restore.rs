@@ -119,10 +119,9 @@ fn rescued(site: &Site, plan: Option<&RestorePlan>) -> String {
     let kubeconfig = site.state.file("kubeconfig");
     let kubeconfig = std::path::absolute(&kubeconfig).unwrap_or(kubeconfig);
     let mut text = format!(
-        "\n{} is back, and manages itself.\n\n  export KUBECONFIG={}\n  seedbed status {0} -n {}\n",
+        "\n{} is back, and manages itself.\n\n  export KUBECONFIG={}\n  seedbed status\n",
         site.name(),
         argument(&kubeconfig),
-        site.namespace()
     );
     let Some(plan) = plan else {
         return text;

@@ -40,7 +40,6 @@ pub(crate) mod transfer;
 pub(crate) mod up;
 pub(crate) mod wait;
 pub(crate) mod warnings;
-pub(crate) mod words;
 
 use std::error::Error;
 

@@ -83,8 +83,9 @@ impl<'a> Waiter<'a> {
             if text != last {
                 (last, since, is_said) = (text, clock.monotonic(), false);
             }
-            let plain = super::words::plain(&last);
-            let awaited = plain.trim_start_matches("waiting for ");
+            let awaited = last
+                .trim_start_matches("etcd: ")
+                .trim_start_matches("waiting for ");
             let waited = clock.monotonic().saturating_sub(since);
             if waited > limit {
                 let lines = found

@@ -32,7 +32,7 @@ fn waiting_for_the_founding() {
     state.control_plane["status"]["machines"] = json!([]);
     *state.etcd() = Value::Null;
     state.secrets = Some(["prod-ca", "prod-etcd"].map(str::to_owned).into());
-    let why = "waiting for the founding of etcd to be recorded";
+    let why = "waiting for etcd's first members to be chosen";
     state.not_ready("AwaitingFounding", why);
     state.set("MachineConfigsPublished", "False", "AwaitingFounding", why);
     state.set("Available", "Unknown", "NotObserved", "");
@@ -137,7 +137,7 @@ fn waiting_for_what_was_deleted() {
 #[test]
 fn restarting_a_machine() {
     let mut state = State::ready();
-    let why = "under way since 2026-11-22T08:03:00Z: keep a window open for machine cp-3";
+    let why = "restarting cp-3";
     let etcd = state.etcd();
     let settled = condition("MembershipSettled", "False", "MembershipChanging", why);
     etcd["conditions"].as_array_mut().unwrap().push(settled);
@@ -221,7 +221,7 @@ fn a_change_on_its_way() {
         "Outdated",
         "cp-2 runs an older machine config",
     );
-    state.not_ready("RollingOut", "a window for cp-2 is being requested");
+    state.not_ready("RollingOut", "cp-2 is next");
     check("rolling-out", &state, 1);
     state.not_ready(
         "AwaitingWindow",
@@ -320,8 +320,7 @@ fn a_lost_machine_whose_member_is_kept() {
     let mut state = State::ready();
     state.machine_down(3, "nothing listens at 198.18.0.13:6443");
     state.member_down(3, "it does not answer: timed out after 2s");
-    let why = "nodeLoss holds \"remove member 8e9e05c521646943 of machine cp-3\": \
-               nodeLoss.action is ReportOnly";
+    let why = "cannot remove cp-3 from etcd yet: nodeLoss.action is ReportOnly";
     let etcd = state.etcd();
     etcd["conditions"] = json!([
         condition("EtcdHealthy", "False", "Degraded", ""),

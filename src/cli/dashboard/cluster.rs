@@ -12,7 +12,7 @@ use crate::cli::plan::Rollout;
 use crate::cli::status::overview::{Backups, Overview, Pool, span};
 use crate::cli::status::render::boot_commands;
 use crate::controllers::backups::in_words;
-use crate::controllers::etcd_cluster::SMALL_DB_BYTES;
+use crate::controllers::etcd_cluster::{SMALL_DB_BYTES, decision_in_words};
 use crate::crd::{Machine, MachineStatus, MemberStatus, RolloutPhase, ServedCertificate};
 use crate::membership::quorum;
 
@@ -47,7 +47,7 @@ fn summary(one: &Overview<'_>) -> Markup {
             dl {
                 dt { "Next" } dd { (capitalized(&report.summary.next)) }
                 @for action in one.actions() { dt { "To do" } dd { b { (capitalized(action)) } } }
-                @for warning in &report.warnings { dt { (warning.reason) } dd { (warning.message) } }
+                @for warning in &report.warnings { dt { "Details" } dd title=(warning.reason) { (warning.message) } }
             }
             @if !boot.is_empty() { pre { (boot.trim()) } }
         }
@@ -161,7 +161,7 @@ fn etcd(one: &Overview<'_>) -> Markup {
     html! {
         h2 { "etcd" small { (one.voters()) " voters healthy, " (margin) } }
         div.etcd { (ring(&status.members)) ul { @for found in &status.members { (member(found)) } } }
-        @if let Some(problem) = health.problem { p { b { (problem.reason) ": " } (problem.message) } }
+        @if let Some(problem) = health.problem { p title=(problem.reason) { (capitalized(&problem.message)) } }
     }
 }
 
@@ -181,7 +181,7 @@ fn member(member: &MemberStatus) -> Markup {
         .collect();
     html! {
         li {
-            b { (badge(member_tone(member))) (member.name) }
+            b { (badge(member_tone(member))) (member.machine.as_ref().unwrap_or(&member.name)) }
             @if member.leader == Some(true) { " " span.tag { "leader" } }
             div.muted { (facts.join(" · ")) }
             @for problem in member.message.iter().chain(&member.alarms) { div { (problem) } }
@@ -290,10 +290,15 @@ fn workers(one: &Overview<'_>) -> Markup {
 }
 
 fn decisions(one: &Overview<'_>) -> Markup {
-    let decisions = one
-        .cluster
-        .etcd_status()
-        .map_or(&[][..], |etcd| &etcd.decisions);
+    let etcd = one.cluster.etcd_status();
+    let decisions = etcd.map_or(&[][..], |etcd| &etcd.decisions);
+    let machine = |id: &str| {
+        let mut members = etcd?.members.iter();
+        members
+            .find(|it| it.id.as_deref() == Some(id))?
+            .machine
+            .clone()
+    };
     let age = |time: &str| Some(span(one.cluster.view.now, time.parse().ok()?) + " ago");
     html! {
         @if decisions.is_empty() { p.muted { "None about etcd's members." } }
@@ -302,9 +307,8 @@ fn decisions(one: &Overview<'_>) -> Markup {
                 li {
                     time.muted datetime=(decision.time) title=(decision.time) { (age(&decision.time).unwrap_or_default()) }
                     div {
-                        b { (capitalized(&decision.step)) }
-                        @if let Some(rule) = &decision.held_by { " " span.tag.warning { "held by " (rule) } }
-                        div.muted { (decision.because) }
+                        (capitalized(&decision_in_words(decision, machine)))
+                        @if decision.held_by.is_some() { " " span.tag.warning { "waiting" } }
                     }
                 }
             }

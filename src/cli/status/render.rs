@@ -7,13 +7,11 @@ use kube::ResourceExt;
 use super::concerns;
 use super::overview::{Backups, Overview, advice, span};
 use crate::cli::output::Tone;
-use crate::conditions::MEMBERSHIP_SETTLED;
 use crate::controllers::backups::in_words;
 use crate::crd::{MachineConfigFormat, MachineStatus, MemberStatus};
 use crate::domain::NodeName;
 use crate::objects::ledger::is_restored;
 use crate::objects::names;
-use crate::ops::words::plain;
 use crate::pki::secret_names;
 use crate::report::control_plane::{Report, View, summary};
 use crate::report::etcd_cluster::Health;
@@ -41,7 +39,7 @@ impl Item {
             } else {
                 ("├─ ", "│  ")
             };
-            *out += &format!("{indent}{branch}{}\n", plain(&item.text));
+            *out += &format!("{indent}{branch}{}\n", item.text);
             item.write(&format!("{indent}{trunk}"), out);
         }
     }
@@ -234,17 +232,11 @@ fn kept(view: &View) -> Option<Item> {
     )))
 }
 
+/// Its type and reason are for programs, unless there is nothing else to show.
 fn condition(condition: &Condition) -> Item {
-    let not = if condition.status == "True" {
-        ""
-    } else {
-        "not "
-    };
-    let text = format!("{not}{} ({})", condition.type_, condition.reason);
     Item::leaf(match condition.message.as_str() {
-        "" => text,
-        message if condition.type_ == MEMBERSHIP_SETTLED => message.to_owned(),
-        message => format!("{text}: {message}"),
+        "" => format!("{}: {}", condition.type_, condition.reason),
+        message => message.to_owned(),
     })
 }
 
@@ -271,7 +263,9 @@ fn etcd(view: &View, health: Option<&Health<'_>>) -> Item {
         text += &format!(", {} joining", health.learners);
     }
     if let Some(leader) = health.leader {
-        text += &format!(", {leader} leads");
+        // A member that has replaced another has a suffix, which no machine's name can have.
+        let machine = leader.split('_').next().unwrap_or(leader);
+        text += &format!(", {machine} leads");
     }
     let mut below: Vec<Item> = health.problem.into_iter().map(condition).collect();
     below.extend(health.unhealthy.iter().copied().map(member));
@@ -281,7 +275,7 @@ fn etcd(view: &View, health: Option<&Health<'_>>) -> Item {
 fn member(member: &MemberStatus) -> Item {
     let mut text = format!(
         "{}: {}",
-        member.name,
+        member.machine.as_ref().unwrap_or(&member.name),
         member.message.as_deref().unwrap_or("healthy")
     );
     if !member.alarms.is_empty() {

@@ -68,8 +68,8 @@ pub fn awaited(machine: &Machine, live: &Live) -> Option<String> {
             Some(_) => None,
         },
         Some(Some(Readiness::NotReady(why))) => Some(format!(
-            "the API server at {endpoint} is not ready: {}",
-            first_line(why)
+            "the API server at {endpoint} {}",
+            unready(&first_line(why))
         )),
         Some(Some(Readiness::Unreachable(why))) => Some(format!(
             "the API server at {endpoint} does not answer: {}",
@@ -102,6 +102,19 @@ fn member_id(etcd: Option<&EtcdCluster>, machine: &Machine) -> Option<String> {
 fn slot<'a>(etcd: Option<&'a EtcdCluster>, machine: &Machine) -> Option<&'a MemberSlot> {
     let ledger = etcd?.status.as_ref()?.ledger.as_ref()?;
     ledger::slot(ledger, machine.name.as_str())
+}
+
+/// What a failed check of `/readyz` means.
+fn unready(check: &str) -> String {
+    let name = check
+        .strip_prefix("[-]")
+        .and_then(|it| it.split(' ').next());
+    match name {
+        Some("shutdown") => "is shutting down".to_owned(),
+        Some("etcd" | "etcd-readiness") => "cannot reach etcd".to_owned(),
+        Some(name) if name.starts_with("poststarthook/") => "is starting".to_owned(),
+        _ => format!("is not ready: {check}"),
+    }
 }
 
 #[cfg(test)]

@@ -128,7 +128,7 @@ pub fn plan(facts: &Facts<'_>) -> Plan {
         return Plan::stalled([problem]);
     }
     let Some(founding) = founding else {
-        let text = "the founding of etcd to be recorded";
+        let text = "etcd's first members to be chosen";
         return Plan::awaiting(Reason::AwaitingFounding, text);
     };
     match publish_machines(facts, &cluster, &founding, |_| true) {

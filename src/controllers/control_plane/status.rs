@@ -407,7 +407,7 @@ pub fn is_whole(facts: &Facts<'_>, status: &ControlPlaneStatus) -> bool {
 fn changing(etcd: Option<&EtcdCluster>) -> Option<(Reason, String)> {
     let etcd = etcd?;
     if ledger::awaits_others(etcd) {
-        let text = "etcd: other members are wanted than there are";
+        let text = "etcd: its members do not match the spec yet";
         return Some((Reason::MembershipChanging, text.to_owned()));
     }
     let conditions = &etcd.status.as_ref()?.conditions;

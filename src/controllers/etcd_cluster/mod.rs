@@ -26,6 +26,7 @@ pub(crate) use plan::tests as plan_tests;
 mod restoring;
 mod rollout;
 mod status;
+mod wording;
 
 pub(super) use observe::serving_clusters;
 pub use observed::BackupRecord;
@@ -37,6 +38,7 @@ pub use plan::keyspaces::shared;
 pub use plan::keyspaces::tests::recorded_of;
 pub use plan::membership::words as operation_in_words;
 pub(crate) use status::SMALL_DB_BYTES;
+pub(crate) use wording::decision_in_words;
 
 use std::sync::Arc;
 use std::time::Duration;

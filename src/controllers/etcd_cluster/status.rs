@@ -16,6 +16,7 @@ use super::machines::Machines;
 use super::observed::Observed;
 use super::plan::Plan;
 use super::plan::membership::{Membership, with_new_decisions};
+use super::wording::decision_in_words;
 use crate::conditions::{
     AVAILABLE, BACKED_UP, Conditions, ETCD_HEALTHY, EventReason, FOUNDED, MEMBERSHIP_SETTLED,
     ODD_MEMBERS, PAUSED, QUORUM_HEALTHY, READY, RECONCILING, Reason, STALLED, without_probes,
@@ -134,11 +135,11 @@ fn voters(observed: &Observed, plan: &Plan) -> usize {
 /// Events about steps and their outcome.
 fn steps(membership: &Membership) -> impl Iterator<Item = EventSpec> {
     membership.new_decisions.iter().map(|row| {
-        let (step, because) = (&row.step, &row.because);
-        match &row.held_by {
-            Some(by) => EventReason::StepHeld.event(format!("{step} is held by {by}: {because}")),
-            None => EventReason::MembershipChanging.event(format!("{step}: {because}")),
-        }
+        let reason = match row.held_by {
+            Some(_) => EventReason::StepHeld,
+            None => EventReason::MembershipChanging,
+        };
+        reason.event(decision_in_words(row, |id| membership.machine(id)))
     })
 }
 

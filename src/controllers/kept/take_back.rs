@@ -295,7 +295,7 @@ async fn restore<K: Stored>(
         taken_back: Some(rfc3339(context.clock.now())),
         message: None,
     });
-    let awaited = format!("the machines of the cluster that was taken back from Secret {name}");
+    let awaited = "the operator to reach the machines".to_owned();
     let event = EventReason::TakenBack.event(format!(
         "the machines run the cluster of an earlier {}; its keys are back from Secret {name}",
         K::kind(&())

@@ -138,7 +138,7 @@ fn chromium_drives_it() {
             ("#certificates", "211 d"),
             ("#backups", "min ago"),
             ("#workers", "64/64 ready"),
-            ("#decisions", "Promote the learner on machine cp-3"),
+            ("#decisions", "Promoting cp-3 to a voter"),
         ] {
             browser.shows(panel, text)?;
         }

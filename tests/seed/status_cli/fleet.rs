@@ -80,8 +80,8 @@ pub fn upgrading(name: &str) -> State {
         json_patch::merge(&mut status["machines"][index], &old);
     }
     state.etcd()["decisions"] = json!([
-        {"time": time(-3 * DAY - 2), "step": "add a learner on machine cp-3", "because": "2 of 3 voters exist"},
-        {"time": time(-3 * DAY), "step": "promote the learner on machine cp-3", "because": "it has caught up with the leader"},
+        {"time": time(-3 * DAY - 2), "step": "add learner cp-3_1 on machine cp-3", "because": "2 of 3 voters exist"},
+        {"time": time(-3 * DAY), "step": "promote learner 3 of machine cp-3", "because": "it has caught up with the leader"},
         {"time": time(-1), "step": "keep a window open for machine cp-2", "because": "3 of 3 voters are healthy"},
     ]);
     state

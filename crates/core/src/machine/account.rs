@@ -363,7 +363,7 @@ impl Account {
             return Some(why.into());
         }
         let is_behind = !self.lacking.is_empty();
-        let behind = "it has yet to take new certificates, other new files, or a new agent";
+        let behind = "new files or a new agent are on their way";
         let behind = is_behind.then(|| behind.to_owned());
         // Pods that run may have kept the version before. If they do not start with this one, no old manifest helps.
         let kept_edit = self.kept_edit.as_ref();

@@ -101,7 +101,7 @@ pub fn one_cluster(_: &Step, facts: &Facts) -> Result<(), String> {
 /// I7.
 pub fn freshness(_: &Step, facts: &Facts) -> Result<(), String> {
     hold(facts.members.is_none(), || {
-        "no member gave its list behind a linearizable read in this round".to_owned()
+        "no member can confirm the member list".to_owned()
     })
 }
 

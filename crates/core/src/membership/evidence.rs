@@ -244,7 +244,7 @@ fn confirmed(
     seen: &MemberHistory,
 ) -> Health {
     let Some(view) = view else {
-        return Health::Unhealthy("it was not asked yet".to_owned());
+        return Health::Unhealthy("not checked yet".to_owned());
     };
     match health(view, views) {
         MemberHealth::Unhealthy(why) => Health::Unhealthy(why),

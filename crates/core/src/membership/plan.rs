@@ -124,23 +124,23 @@ fn state(facts: &Facts, outlook: Outlook) -> String {
         return freeze.message().to_owned();
     }
     if facts.members.is_none() {
-        return "no member gave its list behind a linearizable read".to_owned();
+        return "no member can confirm the member list".to_owned();
     }
     let (voters, size) = (facts.voter_count(), facts.goal.size);
-    let mut text = format!(
-        "{} of {voters} voters are healthy, {size} are wanted",
-        facts.healthy_voters()
-    );
+    let mut text = format!("{} of {voters} voters are healthy", facts.healthy_voters());
+    if voters != size {
+        text += &format!(", {size} are wanted");
+    }
     for member in facts.listed() {
         if let Health::Unhealthy(why) = &member.health {
-            text += &format!("; {}: {why}", member.name);
+            text += &format!(
+                "; {}: {why}",
+                member.machine.as_ref().unwrap_or(&member.name)
+            );
         }
     }
     // Otherwise nothing would say why a cluster with all its voters is still changing.
-    let step = facts
-        .pending
-        .as_ref()
-        .map(|_| "the last step is still on record");
+    let step = facts.pending.as_ref().map(|_| "confirming the last step");
     let why = facts.unsettled.as_deref().or(step);
     if let Some(why) = why.filter(|_| outlook == Outlook::Changing) {
         text += &format!("; {why}");

@@ -15,8 +15,9 @@ use crate::conditions::{
     STALLED, UP_TO_DATE, is_stalled_outside_rollout, is_true, true_reason,
 };
 use crate::crd::{
-    ControlPlane, ControlPlaneStatus, EtcdCluster, EtcdClusterStatus, FailingPod, MachineStatus,
-    MemberStatus, RolloutPhase, RolloutStep, RolloutStrategy, RotationPhase,
+    ControlPlane, ControlPlaneStatus, EtcdCluster, EtcdClusterStatus, FailingPod,
+    MachineConfigFormat, MachineStatus, MemberStatus, RolloutPhase, RolloutStep, RolloutStrategy,
+    RotationPhase,
 };
 use crate::domain::{NodeName, parse_go_duration, shell_word};
 use crate::objects::ledger::{has_booted, is_restored};
@@ -124,9 +125,16 @@ impl View {
         Some(format!("check {}", joined(self.unhealthy())?))
     }
 
+    /// How to start the machines that have never booted.
     fn boot(&self) -> Option<String> {
         let unbooted = joined(self.unbooted())?;
-        Some(format!("boot {unbooted} if you have not yet, see below"))
+        let config = self.control_plane.spec.machine_config.as_ref();
+        Some(match config.and_then(|config| config.format) {
+            Some(MachineConfigFormat::Script) => {
+                format!("set up {unbooted} with the command below")
+            }
+            _ => format!("boot {unbooted} with the user data below"),
+        })
     }
 }
 
@@ -432,13 +440,11 @@ fn degraded(view: &View, general: Summary) -> Summary {
 }
 
 fn awaiting_machines(view: &View) -> Summary {
-    let unbooted = joined(view.unbooted());
-    let act = unbooted.map(|names| format!("boot {names} from their Secrets, see below"));
     let next = match is_restored(view.etcd_cluster()) {
         true => "the restored machine starts its API server, then the others join one at a time",
         false => "etcd and the API servers start as machines boot, in any order",
     };
-    Phase::AwaitingMachines.says("waiting for its machines", next, or_none(&act))
+    Phase::AwaitingMachines.says("waiting for its machines", next, or_none(&view.boot()))
 }
 
 /// A change is on its way to the machines, or etcd's members change.
@@ -488,8 +494,8 @@ fn changing(view: &View) -> Summary {
         },
         // Usually a machine is lost: its member stays, or is not replaced, until somebody acts.
         (Some(Reason::StepHeld), None) if view.boot().is_none() => says(
-            "held back from changing its members",
-            &format!("nothing until the rule below allows it, {explain}"),
+            "unable to change its etcd members safely",
+            &format!("nothing until the problem below is solved, {explain}"),
             view.look_after().as_deref().unwrap_or("see below"),
         ),
         // Between two machines, etcd's leader moves or a window closes.

@@ -252,8 +252,8 @@ fn general<K: Resource<DynamicType = ()>>(
         Phase::Stalled => stalled(conditions),
         Phase::Unseen => {
             let is = match conditions {
-                [] => "new, not reconciled yet",
-                _ => "changed since the last reconcile",
+                [] => "waiting for the operator",
+                _ => "waiting for the operator to see its new spec",
             };
             let act = format!(
                 "none; if this lasts for more than a minute, see whether the operator runs and watches \
@@ -307,16 +307,14 @@ fn general<K: Resource<DynamicType = ()>>(
 
 fn stalled(conditions: &[Condition]) -> Summary {
     let says = |is, next, act| Phase::Stalled.says(is, next, act);
-    let reason = find(conditions, STALLED).map_or("", |stalled| &stalled.reason);
-    let is = &*format!("stalled ({reason})");
     match true_reason(conditions, STALLED) {
         Some(Reason::MissingInput) => says(
-            is,
-            "nothing until the input exists",
-            "create the missing input, see below",
+            "stalled by a missing Secret or ConfigMap",
+            "nothing until it exists",
+            "create it, see below",
         ),
         Some(Reason::FoundingHalted) => says(
-            is,
+            "stalled by the record of its etcd",
             "nothing until the record of its etcd is in order",
             "restore what is named below",
         ),
@@ -340,11 +338,12 @@ fn stalled(conditions: &[Condition]) -> Summary {
             "no other machine changes",
             "correct the spec, or try again with the command below",
         ),
-        _ => says(
-            is,
+        Some(Reason::InvalidSpec | Reason::NotYetSupported | Reason::InvalidObject) => says(
+            "stalled by its spec",
             "nothing until the spec is changed",
             "fix the spec, see below",
         ),
+        _ => says("stalled", "nothing until you act", "see below"),
     }
 }
 

@@ -50,8 +50,7 @@ fn with_member(facts: &Facts, name: &str, step: RolloutStep) -> Begun {
     let (rolling, replace) = (RolloutPhase::Rolling, RolloutStep::Replace);
     let explain = format!("seedbed explain {} -n {}", facts.name, facts.namespace);
     let give_up = || {
-        let text =
-            format!("the etcd member of {name} is being removed; {explain} says what holds it");
+        let text = format!("the etcd member of {name} is being removed; see {explain}");
         Begun::Waits(rolling, RolloutStep::GiveUp, text)
     };
     if step == RolloutStep::GiveUp {
@@ -73,7 +72,7 @@ fn with_member(facts: &Facts, name: &str, step: RolloutStep) -> Begun {
     let text = match others.find(|other| !other.has_booted) {
         Some(other) => format!("{}: it takes the place of {name}", joins(facts, other)),
         None => {
-            format!("the etcd member of {name} is being replaced; {explain} says what holds it")
+            format!("the etcd member of {name} is being replaced; see {explain}")
         }
     };
     Begun::Waits(rolling, replace, text)

@@ -34,16 +34,15 @@ impl Wait {
     pub fn message(&self, machine: &str) -> String {
         match self {
             Self::Drain(how) => format!("{machine} is being {how}ed"),
-            Self::Request => format!("a window for {machine} is being requested"),
+            Self::Request => format!("{machine} is next"),
             Self::Window(namespace, name) => format!(
-                "{machine} is changed as soon as etcd can do without it; seedbed explain {name} -n {namespace} says what \
-                 holds that"
+                "waiting until etcd can spare {machine}; see seedbed explain {name} -n {namespace}"
             ),
-            Self::Files => format!("the agent of {machine} gets its change"),
+            Self::Files => format!("sending {machine} its new files"),
             Self::Refused(text) | Self::Step(text) => format!("{machine}: {text}"),
-            Self::Silent(why) => format!("{machine} has yet to answer: {why}"),
-            Self::Rollback(why) => format!("{machine} goes back to its old files: {why}"),
-            Self::Ready => format!("{machine} has restarted, and has yet to answer"),
+            Self::Silent(why) => format!("{machine} does not answer: {why}"),
+            Self::Rollback(why) => format!("{machine} is rolling back: {why}"),
+            Self::Ready => format!("waiting for {machine} to answer after its restart"),
         }
     }
 

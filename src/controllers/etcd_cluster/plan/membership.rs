@@ -6,6 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::super::observed::Observed;
+use super::super::wording::{CLOSED, GIVEN_UP, Phrase, VERIFIED};
 use super::inputs::{
     accepted_rollback, goal, loss_timeout, operation, pending, recorded, removal_delay,
 };
@@ -149,8 +150,8 @@ impl Membership {
                 ledger::done(ledger, recorded, added, times.steady);
                 self.pending = None;
                 let how = match operation.step {
-                    Step::Window { .. } => "closed, as nobody asks for it any more",
-                    _ => "verified by the list of members",
+                    Step::Window { .. } => CLOSED,
+                    _ => VERIFIED,
                 };
                 self.note(now, &operation.step, how);
             }
@@ -167,7 +168,7 @@ impl Membership {
             }
             Outcome::Abandon(why) => {
                 self.pending = None;
-                self.note(now, &operation.step, &format!("given up: {why}"));
+                self.note(now, &operation.step, &format!("{GIVEN_UP}{why}"));
             }
             Outcome::Wait(_) => {}
             Outcome::Retry if timer.is_due => self.make(operation, recorded.clone()),
@@ -256,9 +257,8 @@ impl Membership {
         let unguarded = listed.filter(|member| !member.guarded);
         unguarded.map(|member| {
             format!(
-                "{} has started, and its published machine config does not refuse an empty disk \
-                 yet: do not image its machine now",
-                member.name
+                "etcd has just started on {}: do not reimage that machine now",
+                member.machine.as_ref().unwrap_or(&member.name)
             )
         })
     }
@@ -274,18 +274,28 @@ impl Membership {
             && self.facts.voter_count() == self.facts.goal.size
     }
 
+    /// The machine of the member with this ID.
+    pub fn machine(&self, id: &str) -> Option<String> {
+        self.facts.member(id.parse().ok()?)?.machine.clone()
+    }
+
     /// What is in progress and what is held, for people.
     pub fn explanation(&self) -> String {
         let mut parts = Vec::new();
+        let phrase = |step: &str| Phrase::of(step, |id| self.machine(id));
         if let Some(pending) = &self.pending {
-            parts.push(format!(
-                "under way since {}: {}",
-                pending.started_at,
-                words(pending)
-            ));
+            let doing = |operation: Operation| phrase(&operation.step.to_string()).in_progress();
+            let mut text = operation(pending).map_or_else(|why| why, doing);
+            if pending.is_delayed() {
+                text += ", once its API server has stopped";
+            } else if let Some(tries @ 2..) = pending.attempts {
+                text += &format!(", attempt {tries}");
+            }
+            parts.push(text);
         }
         parts.extend(self.refused.clone());
-        parts.extend(self.decision.held.iter().map(ToString::to_string));
+        let held = self.decision.held.iter();
+        parts.extend(held.map(|held| phrase(&held.step).held(&held.why)));
         if !self.decision.held.is_empty() {
             parts.extend(lacks_replacement(&self.facts));
         }

@@ -70,7 +70,7 @@ pub fn progress(observed: &Observed, plan: &Plan) -> (Reason, String) {
     if voters == 0 {
         return (
             Reason::AwaitingFounding,
-            "the founding has just been recorded".to_owned(),
+            "etcd has not started yet".to_owned(),
         );
     }
     let mut text = format!("{} of {voters} voters are healthy", plan.healthy);
@@ -88,7 +88,7 @@ pub fn progress(observed: &Observed, plan: &Plan) -> (Reason, String) {
     for view in &views.members {
         if let MemberHealth::Unhealthy(why) = health(view, views) {
             let hint = observed.hint(&view.machine);
-            text += &format!("; {}: {why}{hint}", view.name);
+            text += &format!("; {}: {why}{hint}", view.machine);
         }
     }
     text.extend(plan.unguarded().map(|why| format!("; {why}")));

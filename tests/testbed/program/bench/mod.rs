@@ -1,6 +1,6 @@
 //! Benchmarks: `make bench`.
 //!
-//! They compare the speed, cost and size of Seedbed with the goals of docs/benchmarks.md. They use the real program, a real
+//! They measure the speed, cost and size of Seedbed for docs/benchmarks.md. They use the real program, a real
 //! seed and real machines in their own network namespaces, and measure only from outside: `/proc`, and the `/metrics` of
 //! operator and seed.
 //!

@@ -233,5 +233,5 @@ fn nothing_restarts_beside_a_certificate_that_stays_edited() {
         .overwritable
         .insert(certificate, Overwritten::default());
     let waits = obstacle(&wanted, &found).unwrap();
-    assert!(waits.contains("new certificates"), "{waits}");
+    assert!(waits.contains("new files"), "{waits}");
 }

@@ -12,19 +12,18 @@ pub fn promotion(step: &Step, facts: &Facts) -> Result<(), String> {
     let Some(learner) = facts.learners().find(|member| member.id == *id) else {
         return Err(format!("no learner {id} is listed"));
     };
+    let machine = learner.machine.as_ref().unwrap_or(&learner.name);
     hold(!learner.started, || {
-        format!("{} has not started yet", learner.name)
+        format!("waiting for etcd to start on {machine}")
     })?;
     if let Health::Unhealthy(why) = &learner.health {
-        return Err(format!("{}: {why}", learner.name));
+        return Err(format!("{machine}: {why}"));
     }
     hold(
         !learner.healthy() || learner.progress != Progress::CaughtUp,
-        || format!("{} has yet to catch up", learner.name),
+        || format!("waiting for etcd on {machine} to catch up"),
     )?;
-    hold(!learner.stays(), || {
-        format!("the machine of {} is not to stay", learner.name)
-    })?;
+    hold(!learner.stays(), || format!("{machine} is leaving"))?;
     let voters = facts.voter_count();
     if voters == 1 {
         return hold(!facts.snapshot_verified, || {

@@ -56,7 +56,7 @@ fn a_cluster_is_whole_once_no_member_would_start_on_an_empty_disk() {
     assert_eq!(available.status, "True");
     assert_eq!(etcd.reason, "MachinesStarting");
     assert!(
-        etcd.message.contains("cp-2 has started"),
+        etcd.message.contains("just started on cp-2"),
         "{}",
         etcd.message
     );

@@ -96,7 +96,7 @@ fn an_agent_restarts_pods_only_where_nothing_else_differs() {
             account.restarting.clear();
             account.deviations[0].is_edited = true;
         }),
-        ("it has yet to take new certificates", |account| {
+        ("new files or a new agent", |account| {
             let file = account.restarting[0].clone();
             account.lacking.push(file);
         }),

@@ -1,0 +1,142 @@
+//! Steps of the membership in plain English, for conditions, events and the dashboard. The status stores them with member IDs and
+//! rules, which `seedbed explain` shows. Pure.
+
+use crate::crd::Decision;
+
+/// The `because` of a step that has ended.
+pub(super) const VERIFIED: &str = "verified by the list of members";
+pub(super) const CLOSED: &str = "closed, as nobody asks for it any more";
+pub(super) const GIVEN_UP: &str = "given up: ";
+
+/// A verb as in "cannot add", "adding" and "added", and its object.
+pub(super) struct Phrase([&'static str; 3], String);
+
+impl Phrase {
+    /// Reads a `Step` as it is displayed and stored. `machine` finds the machine of a member ID.
+    pub(super) fn of(step: &str, machine: impl Fn(&str) -> Option<String>) -> Self {
+        const REMOVE: [&str; 3] = ["remove", "removing", "removed"];
+        match step.split(' ').collect::<Vec<_>>()[..] {
+            ["add", "learner", .., name] => {
+                Self(["add", "adding", "added"], format!("{name} to etcd"))
+            }
+            ["promote", "learner", .., name] => Self(
+                ["promote", "promoting", "promoted"],
+                format!("{name} to a voter"),
+            ),
+            ["move", .., "from", from, "to", to] => {
+                let ends = machine(from).zip(machine(to));
+                let ends = ends.map(|(from, to)| format!(" from {from} to {to}"));
+                Self(
+                    ["move", "moving", "moved"],
+                    format!("etcd's leader{}", ends.unwrap_or_default()),
+                )
+            }
+            ["remove", .., "machine", name] => Self(REMOVE, format!("{name} from etcd")),
+            ["remove", "member", id] => Self(REMOVE, format!("the unknown member {id}")),
+            ["keep", .., name] => Self(["restart", "restarting", "restarted"], name.to_owned()),
+            ["found", .., name] => Self(
+                ["restore", "restoring", "restored"],
+                format!("etcd on {name}"),
+            ),
+            _ => Self(["start", "starting", "finished"], format!("{step:?}")),
+        }
+    }
+
+    pub(super) fn in_progress(&self) -> String {
+        format!("{} {}", self.0[1], self.1)
+    }
+
+    pub(super) fn held(&self, why: &str) -> String {
+        if why.starts_with("waiting ") {
+            return why.to_owned();
+        }
+        format!("cannot {} {} yet: {why}", self.0[0], self.1)
+    }
+}
+
+/// A stored decision as one sentence. `machine` finds the machine of a member ID.
+pub(crate) fn decision_in_words(
+    decision: &Decision,
+    machine: impl Fn(&str) -> Option<String>,
+) -> String {
+    let phrase = Phrase::of(&decision.step, machine);
+    let because = decision.because.as_str();
+    if decision.held_by.is_some() {
+        phrase.held(because)
+    } else if [VERIFIED, CLOSED].contains(&because) {
+        format!("{} {}", phrase.0[2], phrase.1)
+    } else if let Some(why) = because.strip_prefix(GIVEN_UP) {
+        // A rule may have stopped it, which is stored as: I3 holds "step": why.
+        let why = why.split_once("\": ").map_or(why, |(_, why)| why);
+        format!("gave up {}: {why}", phrase.in_progress())
+    } else if because.contains(" is to restart (plan ") {
+        format!("{} for a rollout", phrase.in_progress())
+    } else {
+        format!("{}: {because}", phrase.in_progress())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::domain::MemberId;
+    use crate::membership::Step;
+
+    fn told(step: &Step, because: &str, held_by: Option<&str>) -> String {
+        let decision = Decision {
+            time: String::new(),
+            step: step.to_string(),
+            because: because.to_owned(),
+            held_by: held_by.map(str::to_owned),
+        };
+        decision_in_words(&decision, |id| Some(format!("server-{id}")))
+    }
+
+    #[test]
+    fn machines_stand_in_place_of_members_rules_and_plans() {
+        let [id, to]: [MemberId; 2] = ["3", "1"].map(|id| id.parse().unwrap());
+        let machine = || "server-3".to_owned();
+        let add = Step::AddLearner {
+            machine: machine(),
+            name: "server-3_1".to_owned(),
+            peer_url: String::new(),
+        };
+        let promote = Step::Promote {
+            id,
+            machine: machine(),
+        };
+        let remove = Step::Remove {
+            id,
+            machine: Some(machine()),
+            why: String::new(),
+        };
+        let window = Step::Window {
+            id,
+            machine: machine(),
+            why: String::new(),
+        };
+        let waiting = "waiting for etcd to start on server-3";
+        let plan = "server-3 is to restart (plan 0123456789abcdef since 2026-11-22T08:02:40Z)";
+        let stopped = format!("{GIVEN_UP}I1 holds \"{remove}\": no quorum");
+
+        assert_eq!(told(&add, VERIFIED, None), "added server-3 to etcd");
+        assert_eq!(told(&promote, waiting, Some("I3")), waiting);
+        assert_eq!(
+            told(&Step::MoveLeader { from: id, to }, VERIFIED, None),
+            "moved etcd's leader from server-3 to server-1"
+        );
+        assert_eq!(
+            told(&remove, "no quorum", Some("I1")),
+            "cannot remove server-3 from etcd yet: no quorum"
+        );
+        assert_eq!(
+            told(&remove, &stopped, None),
+            "gave up removing server-3 from etcd: no quorum"
+        );
+        assert_eq!(
+            told(&window, plan, None),
+            "restarting server-3 for a rollout"
+        );
+        assert_eq!(told(&window, CLOSED, None), "restarted server-3");
+    }
+}
