@@ -52,8 +52,9 @@ pub fn questions(facts: &Facts, plan: &RolloutPlan) -> Vec<String> {
     let settled = facts.recorded.settled_generation.or(Some(1));
     // While the only machine is down, only its files tell what it runs.
     let is_edited = |machine: &Serving| facts.is_down && !machine.edits().is_empty();
-    let is_new =
-        |machine: &Serving| machine.is_outdated() && !is_edited(machine) && !is_later_step(machine);
+    let is_new = |machine: &Serving| {
+        machine.is_outdated() && !is_edited(machine) && !is_later_step(machine, plan)
+    };
     let is_new = facts.machines.iter().any(is_new);
     if is_new && !is_renewal && settled == facts.generation {
         let text = "machine configs are new although nobody has changed the spec";
@@ -76,11 +77,13 @@ pub fn questions(facts: &Facts, plan: &RolloutPlan) -> Vec<String> {
 }
 
 /// Whether a machine gets the next step of a rotation or of a new endpoint, for which the spec has changed earlier.
-fn is_later_step(machine: &Serving) -> bool {
-    let mut steps = machine
-        .in_place
-        .iter()
-        .flat_map(|due| due.steps.iter().chain(&due.kubelet));
+/// Only the plan still tells that once the machine has its files, and its kubelet is left.
+fn is_later_step(machine: &Serving, plan: &RolloutPlan) -> bool {
+    let due = machine.in_place.iter();
+    let planned = plan.machines.iter().filter(|one| one.name == machine.name);
+    let mut steps = due
+        .flat_map(|due| due.steps.iter().chain(&due.kubelet))
+        .chain(planned.flat_map(|one| &one.steps));
     let paths = [
         keys::PATH,
         binding::PATH,

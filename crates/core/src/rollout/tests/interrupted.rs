@@ -4,7 +4,7 @@ use jiff::SignedDuration;
 
 use super::in_place::in_place;
 use super::*;
-use crate::machine::RestartProgress;
+use crate::machine::{RestartProgress, virtual_ip};
 
 /// The first machine has requested its window. Also returns the name of its change.
 fn asked() -> (Facts, String) {
@@ -262,6 +262,22 @@ fn a_restored_spec_reaches_no_machine_before_a_person_agrees() {
     assert_eq!(said.phase, RolloutPhase::AwaitingApproval);
     let message = said.message.unwrap();
     assert!(message.contains("nobody has changed the spec"), "{message}");
+}
+
+/// The spec has changed before the rollout that moved the clients.
+#[test]
+fn an_old_virtual_ip_is_taken_down_without_a_question_halfway() {
+    let mut facts = in_place();
+    facts.recorded.settled_generation = facts.generation;
+    for machine in &mut facts.machines {
+        let due = machine.in_place.as_mut().unwrap();
+        due.steps.push(format!("remove {}", virtual_ip::SETTINGS));
+        due.kubelet = vec!["restart kubelet".to_owned()];
+    }
+    facts.recorded = record(&facts);
+    assert_eq!(facts.recorded.phase, RolloutPhase::Rolling);
+    facts.machines[0].in_place.as_mut().unwrap().steps.clear();
+    assert_eq!(record(&facts).phase, RolloutPhase::Rolling);
 }
 
 /// The backup has its annotation as well.
