@@ -69,7 +69,7 @@ pub fn awaited(machine: &Machine, live: &Live) -> Option<String> {
         },
         Some(Some(Readiness::NotReady(why))) => Some(format!(
             "the API server at {endpoint} {}",
-            unready(&first_line(why))
+            unready(first_line(why))
         )),
         Some(Some(Readiness::Unreachable(why))) => Some(format!(
             "the API server at {endpoint} does not answer: {}",
