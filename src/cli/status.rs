@@ -191,7 +191,11 @@ fn listed(fleet: &Fleet, namespace: Option<&str>) -> Answer {
         text = table::table(&overviews);
     } else {
         for cluster in &fleet.clusters {
-            text.push(&(cluster.overview().headline() + "\n"));
+            // A list has no tree below its lines.
+            let object = &cluster.view.control_plane;
+            let (name, namespace) = (object.name_any(), object.namespace().unwrap_or_default());
+            let tree = format!("see seedbed status {name} -n {namespace}");
+            text.push(&(cluster.overview().headline().replace("see below", &tree) + "\n"));
         }
     }
     for error in &fleet.unreadable {
