@@ -4,14 +4,13 @@ use std::fs;
 
 use anyhow::{Result, ensure};
 use testbed::application::Since;
-use testbed::build;
+use testbed::build::{self, NEXT_CONTAINERD as NEXT};
 use testbed::wait::block_until;
 
 use crate::servers::{Site, UP, on_servers};
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads::{application_works, start_application};
 
-const NEXT: &str = "2.3.5";
 const PAUSE: std::time::Duration = std::time::Duration::from_millis(5);
 const CONTAINERS: &str =
     "kubectl get pods -A -o jsonpath={.items[*].status.containerStatuses[*].containerID}";

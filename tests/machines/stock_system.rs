@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use serde_json::json;
+use testbed::build::NEXT_CONTAINERD;
 use testbed::images::content::TOOLS_IMAGE;
 use testbed::rootfs::stock;
 use testbed::vm::{SERVER, Vm};
@@ -25,6 +26,7 @@ fn a_cluster_comes_up_and_survives_a_power_cut() -> Result<()> {
     let mut vm = Vm::create(&state, &program)?;
     vm.boot()?;
     let done = comes_up(&state, &vm).and_then(|()| {
+        upgrades_containerd(&vm)?;
         vm.cut_power()?;
         vm.boot()?;
         serves(&vm)
@@ -106,6 +108,38 @@ fn comes_up(state: &StateDir, vm: &Vm) -> Result<()> {
     vm.on_server("sync").map(drop)
 }
 
+/// Under a real systemd with cgroup v2, a restart of containerd must not take its containers along.
+fn upgrades_containerd(vm: &Vm) -> Result<()> {
+    let containers =
+        "kubectl get pods -o jsonpath={.items[*].status.containerStatuses[*].containerID}";
+    let (before, mut next) = (run(vm, containers)?, vm.installation["next"].clone());
+    next["version"] = NEXT_CONTAINERD.into();
+    let patch = json!({"spec": {"machineConfig": {"installation": {"containerd": next}}}});
+    run(
+        vm,
+        &format!(
+            "kubectl -n clusters patch controlplanes.seedbed.dev prod --type merge -p '{patch}'"
+        ),
+    )?;
+    block_until("the question", LIMIT, || {
+        run(
+            vm,
+            "seedbed plan | grep -o 'kubectl -n clusters annotate .*' >approval && bash approval",
+        )
+    })?;
+    block_until("the new containerd", LIMIT, || {
+        let runs = run(
+            vm,
+            "kubectl get nodes -o jsonpath={..containerRuntimeVersion}",
+        )?;
+        ensure!(runs.ends_with(NEXT_CONTAINERD), "{runs}");
+        run(vm, "seedbed plan")
+    })?;
+    serves(vm)?;
+    ensure!(run(vm, containers)? == before, "a container has restarted");
+    Ok(())
+}
+
 /// A pod resolves the name of a Service and reaches it, and Seedbed says that all is well.
 fn serves(vm: &Vm) -> Result<()> {
     block_until("the Service", LIMIT, || {
@@ -118,7 +152,7 @@ fn serves(vm: &Vm) -> Result<()> {
             vm,
             "kubectl -n seedbed-system rollout status deployment seedbed --timeout=30s",
         )?;
-        let status = run(vm, "seedbed status prod -n clusters")?;
+        let status = run(vm, "seedbed status")?;
         ensure!(status.contains("is healthy"), "{status}");
         Ok(())
     })

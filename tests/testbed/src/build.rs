@@ -12,7 +12,9 @@ mod ready_made;
 mod releases;
 
 pub use ready_made::{Offer, Source, first_available, prefer_ready_made};
-pub use releases::{OLDER_RELEASES, containerd_of, kubeadm_of, kubelet_called, of_release};
+pub use releases::{
+    NEXT_CONTAINERD, OLDER_RELEASES, containerd_of, kubeadm_of, kubelet_called, of_release,
+};
 
 /// Binaries that are built from a Go module under `tests/testbed/go/`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]

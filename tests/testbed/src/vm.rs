@@ -36,7 +36,7 @@ pub struct Vm {
     root: PathBuf,
     namespace: String,
     qemu: Option<Process>,
-    /// `spec.machineConfig.installation` for the programs that can be had here.
+    /// `spec.machineConfig.installation` for the programs that can be had here, and `next` for a later containerd.
     pub installation: serde_json::Value,
     _registry: Process,
     _downloads: Mirror,
@@ -168,8 +168,10 @@ fn serve_downloads(
     folder: &Path,
 ) -> Result<(Mirror, serde_json::Value)> {
     let (mut files, mut installation) = (BTreeMap::new(), serde_json::json!({}));
-    for name in ["containerd", "runc", "cniPlugins", "kubelet"] {
-        let content = Bytes::from(fs::read(folder.join(name))?);
+    let own = ["containerd", "runc", "cniPlugins", "kubelet"].map(|name| (name, folder.join(name)));
+    let next = ("next", build::containerd_of(build::NEXT_CONTAINERD)?);
+    for (name, file) in own.into_iter().chain([next]) {
+        let content = Bytes::from(fs::read(file)?);
         if name != "kubelet" {
             installation[name] = serde_json::json!({
                 "template": format!("https://downloads.test/{name}"),

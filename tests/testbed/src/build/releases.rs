@@ -11,6 +11,9 @@ use super::{Component, go_build, source};
 /// The newest available patch release of each older minor release.
 pub const OLDER_RELEASES: [&str; 3] = ["1.34.12", "1.35.12", "1.36.8"];
 
+/// The patch release after the testbed's own containerd.
+pub const NEXT_CONTAINERD: &str = "2.3.5";
+
 /// The path of a program of any Kubernetes release, such as `1.36.8`. All programs of a release are one binary, which takes
 /// minutes to build if it is missing.
 pub fn of_release(program: &str, version: &str) -> Result<PathBuf> {
