@@ -178,7 +178,7 @@ fn chromium_drives_it() {
         status["machines"][2]["name"] = json!(HOSTILE);
         status["machines"][0]["servedCertificates"][0]["name"] = json!(HOSTILE);
         status["backup"]["failure"] = json!(HOSTILE);
-        state.etcd()["members"][2]["name"] = json!(HOSTILE);
+        state.etcd()["members"][2]["machine"] = json!(HOSTILE);
         state.etcd()["decisions"] =
             json!([{"time": super::NOW, "step": HOSTILE, "because": HOSTILE}]);
         put(&space, &state).await?;
