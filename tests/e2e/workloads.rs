@@ -109,7 +109,18 @@ pub fn start_application(site: &Site) -> Result<()> {
         "kubectl apply -f - <<'END'\n{}\nEND",
         application::objects()
     ))?;
-    application_works(site)
+    application_works(site)?;
+    // A call that began before the Service had its pods hangs until its timeout, and would count against what comes next.
+    block_until("both clients to get through", MACHINES_LIMIT, || {
+        let (since, mut working) = (Since::now(), 0);
+        std::thread::sleep(Duration::from_secs(3));
+        for server in &site.servers.servers {
+            let calls = since.calls([server])?;
+            working += usize::from(calls.count > calls.failed.len());
+        }
+        ensure!(working == 2, "{working} of 2");
+        Ok(())
+    })
 }
 
 /// Waits until all of its pods are ready, and all calls succeed for some seconds.
