@@ -24,7 +24,7 @@ pub fn api_server_is_silent(trial: &mut Trial<'_>) -> Result<String> {
     let machine = Arc::clone(&trial.machines[2]);
     firewall::filter(machine.namespace(), ["in iif eth0 tcp dport 6443 drop"])?;
     trial.change()?;
-    let seen = trial.wait_said("Rolling", &[machine.name(), "does not answer"])?;
+    let seen = trial.wait_said("Rolling", &[machine.name(), "to answer after its restart"])?;
     let changed = trial.changed()?;
     ensure!(changed == [machine.name()], "{changed:?}");
     firewall::heal(machine.namespace())?;

@@ -146,7 +146,7 @@ fn the_program_reads_a_real_api_server() -> Result<()> {
     ])?;
     let (code, text, _) = run(&seed, &["-n", "clusters"])?;
     ensure!(
-        code == Some(1) && text.contains("waiting for the operator"),
+        code == Some(1) && text.contains("waiting for the operator to see its new spec"),
         "{text}"
     );
 
