@@ -184,11 +184,11 @@ mod tests {
     fn each_worker_is_told_with_what_happens_to_it() {
         const RESTART: (&str, &str) = (
             "restart kubelet",
-            "(class Kubelet):\n  pods  keep running; kubectl exec and logs fail there for some seconds\n",
+            "keep running; kubectl exec and logs fail there for some seconds\n",
         );
         const MINOR: (&str, &str) = (
             "drain, fetch kubelet v1.37.1, restart kubelet and all static pods",
-            "(class AllPods):\n  pods  move to other workers first, as PodDisruptionBudgets allow; those that are left after \
+            "move to other workers first, as PodDisruptionBudgets allow; those that are left after \
              10m are deleted\n",
         );
         let kubelet = json!({"config": {"maxPods": 200}});
@@ -221,8 +221,9 @@ mod tests {
                 Some((steps, _)) => format!("outdated{next}: {steps}"),
                 None => "up to date".to_owned(),
             };
-            let noticed =
-                gets.map(|(_, noticed)| format!("for each machine, clients notice {noticed}"));
+            let noticed = gets.map(|(_, noticed)| {
+                format!("for each machine, clients notice:\n  pods  {noticed}")
+            });
             let expected = format!(
                 "NodePool clusters/workers: {headline}\n  w-1  {}\n  w-2  {}\n{}",
                 state(", next"),
@@ -241,7 +242,7 @@ mod tests {
         let (text, code) = told("v1.36.8", &manual);
         for says in [
             ": held, v1.36.8 to v1.37.1\n  w-1  outdated, next: drain, use installed kubelet v1.37.1, restart ",
-            "(class AllPods)",
+            "pods  move to other workers first",
             "\nw-1: its kubelet is v1.36.8: install v1.37.1, and it restarts with that; w-2: ",
         ] {
             assert!(text.contains(says), "{text}");

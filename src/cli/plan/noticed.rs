@@ -59,11 +59,11 @@ pub(super) fn noticed<'a>(
         Served::NodePool(spec) => vec![("pods", pods_of_worker(spec, class))],
     };
     if notices.is_empty() {
-        return format!("clients notice nothing (class {class})\n");
+        return "clients notice nothing\n".to_owned();
     }
     let width = notices.iter().map(|(what, _)| what.len()).max();
     let width = width.unwrap_or_default();
-    let mut text = format!("for each machine, clients notice (class {class}):\n");
+    let mut text = "for each machine, clients notice:\n".to_owned();
     for (what, how) in notices {
         text += &format!("  {what:width$}  {how}\n");
     }
@@ -308,7 +308,7 @@ mod tests {
             RolloutClass::Kubelet,
             &["restart kubelet"],
         );
-        assert_eq!(kubelet, "clients notice nothing (class Kubelet)\n");
+        assert_eq!(kubelet, "clients notice nothing\n");
         let restart = |etcd: &EtcdCluster| {
             told(
                 Served::EtcdCluster(&etcd.spec),

@@ -157,7 +157,7 @@ mod tests {
             "NodePool clusters/workers: updating machines in place, v1.36.8 to v1.37.1\n  \
              w-1   is being changed: {steps}\n  w-10  has not joined yet\n  w-2   outdated: {steps}\n  \
              w-3   outdated, left out: nothing listens\n\
-             for each machine, clients notice (class AllPods):\n  pods  move to other workers first, as PodDisruptionBudgets \
+             for each machine, clients notice:\n  pods  move to other workers first, as PodDisruptionBudgets \
              allow; those that are left after 10m are deleted\nw-1: default/db-0 may not be evicted\n"
         );
         assert_eq!(text(&view), expected);
@@ -185,7 +185,7 @@ mod tests {
         let expected = "NodePool clusters/workers: reimaging machines one at a time, v1.36.8 to v1.37.1\n  \
              w-1   up to date\n  w-10  has not joined yet\n  \
              w-2   outdated, next: drain, boot from new user data\n  w-3   up to date\n\
-             for each machine, clients notice (class Machine):\n  pods  move to other workers first, as PodDisruptionBudgets \
+             for each machine, clients notice:\n  pods  move to other workers first, as PodDisruptionBudgets \
              allow; those that are left after 10m are deleted\nmissing: w-10\n";
         assert_eq!((&*text(&imaged), exit_code(&imaged)), (expected, 1));
         let by_hand = view("OnBoot", "False", Value::Null);

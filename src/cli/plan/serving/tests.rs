@@ -55,7 +55,7 @@ fn an_argument_is_told_as_once_it_is_applied() {
                     cp-1  outdated, next: restart kube-apiserver\n  \
                     cp-2  outdated: restart kube-apiserver\n  \
                     cp-3  outdated: restart kube-apiserver\n\
-                    for each machine, clients notice (class StaticPods):\n  API ";
+                    for each machine, clients notice:\n  API ";
     assert!(text.starts_with(expected), "{text}");
     assert_eq!(code, 1);
     let (text, code) = three_machines(minimal::VERSION, &json!({}));
@@ -92,7 +92,7 @@ fn what_needs_no_restart_what_needs_a_boot_and_who_is_asked_is_told() {
         ),
         (
             json!({"machineConfig": files, "rollout": {"strategy": "Reprovision"}}),
-            "(class Machine)",
+            " stop on that machine\n",
             1,
         ),
         (
@@ -110,12 +110,14 @@ fn what_needs_no_restart_what_needs_a_boot_and_who_is_asked_is_told() {
 /// etcd gets its patch release first. docs/upgrades.md shows this.
 #[test]
 fn an_upgrade_is_told_by_its_first_release_and_by_all_that_clients_notice() {
-    let (text, code) = three_machines("v1.36.8", &json!({"version": minimal::VERSION}));
+    let mut object: Value = minimal::three_machines(in_place(&["cp-1", "cp-2", "cp-3"], "v1.36.8"));
+    object["spec"]["endpoint"] = json!({"host": "198.18.0.10", "virtualIP": {}});
+    let (text, code) = told(object, "v1.36.8", &json!({"version": minimal::VERSION}));
     let headline = "updating machines in place, v1.36.8 to v1.37.1\n";
     assert!(text.contains(headline), "{text}");
     let first = "cp-1  outdated, next: stop kube-apiserver, restart etcd, restart kube-apiserver\n";
     assert!(text.contains(first), "{text}");
-    assert!(text.contains("(class AllPods)"), "{text}");
+    assert!(text.contains(" restart on that machine\n"), "{text}");
     assert_eq!(code, 1);
     let page = include_str!("../../../../docs/upgrades.md");
     assert!(page.contains(&text), "docs/upgrades.md lacks\n{text}");
@@ -145,7 +147,7 @@ fn a_kubelet_that_somebody_has_yet_to_install_is_told() {
         assert_eq!(found, code, "{text}");
     }
     let (text, _) = three_machines("v1.36.8", &manual);
-    assert!(text.contains("(class AllPods)"), "{text}");
+    assert!(text.contains(" restart on that machine\n"), "{text}");
 }
 
 #[test]
@@ -188,7 +190,7 @@ fn an_etcd_cluster_is_told_alike() {
     let (text, code) = told("3.7.0", argument);
     let expected = "EtcdCluster clusters/state: waiting for approval\n  \
                     etcd-1  outdated, next: restart etcd\n\
-                    for each machine, clients notice (class Etcd):\n  API  away ";
+                    for each machine, clients notice:\n  API  away ";
     assert!(text.starts_with(expected), "{text}");
     assert_eq!(code, 1);
     // 3.6.11 has to come first.

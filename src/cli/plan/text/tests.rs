@@ -115,7 +115,7 @@ fn machines_of_an_etcd_cluster_are_shown_alike() {
     }));
     let expected = "EtcdCluster clusters/state: updating machines in place, 3.7.0 to 3.7.1\n  \
                     etcd-1  outdated, about to be changed: restart etcd\n\
-                    for each machine, clients notice (class Etcd):\n  API  away in every control plane on this etcd until \
+                    for each machine, clients notice:\n  API  away in every control plane on this etcd until \
                     its only member is back, usually for 3 to 6 s, and longer if it pulls another image\n";
     assert_eq!(text(&View::from(&object)), expected);
     object.spec.agent = None;
