@@ -191,11 +191,12 @@ fn listed(fleet: &Fleet, namespace: Option<&str>) -> Answer {
         text = table::table(&overviews);
     } else {
         for cluster in &fleet.clusters {
-            // A list has no tree below its lines.
-            let object = &cluster.view.control_plane;
-            let (name, namespace) = (object.name_any(), object.namespace().unwrap_or_default());
-            let tree = format!("see seedbed status {name} -n {namespace}");
-            text.push(&(cluster.overview().headline().replace("see below", &tree) + "\n"));
+            let overview = cluster.overview();
+            text.push(&overview.headline());
+            if overview.actions().next().is_some() {
+                text.push(&format!(" For details, {}.", cluster.view.see("status")));
+            }
+            text.push("\n");
         }
     }
     for error in &fleet.unreadable {

@@ -401,6 +401,14 @@ pub struct PendingOperation {
     pub message: Option<String>,
 }
 
+impl MemberStatus {
+    /// What people call it: the name of its machine, or else its own.
+    #[doc(hidden)]
+    pub fn display_name(&self) -> &str {
+        self.machine.as_ref().unwrap_or(&self.name)
+    }
+}
+
 impl PendingOperation {
     /// Whether this is a window, in which a machine may restart and no member changes.
     #[doc(hidden)]

@@ -206,7 +206,7 @@ fn outdated_while_nothing_is_rolled_out() {
     let why = "the kubelet of cp-2 is v1.37.0";
     state.set("UpToDate", "False", "Outdated", why);
     state.control_plane["status"]["rollout"] = json!({"phase": "Idle"});
-    assert_eq!(verdict(&state.view()).act, "see below");
+    assert_eq!(verdict(&state.view()).act, "update the outdated machines");
     state.control_plane["status"]["rollout"] = json!({"phase": "AwaitingApproval"});
     let act = verdict(&state.view()).act;
     assert_eq!(act, "see seedbed plan prod -n clusters");
@@ -287,7 +287,7 @@ fn ready_with_certificates_that_expire_soon() {
         "{renew}"
     );
     state.set("UpToDate", "False", "Outdated", "");
-    assert!(act(&state).starts_with(&format!("{renew}; see")));
+    assert!(act(&state).starts_with(&format!("{renew}; update")));
     // Agents get new certificates long before that.
     state.set("UpToDate", "True", "AsDesired", "");
     let spec = &mut state.control_plane["spec"];

@@ -181,7 +181,7 @@ fn member(member: &MemberStatus) -> Markup {
         .collect();
     html! {
         li {
-            b { (badge(member_tone(member))) (member.machine.as_ref().unwrap_or(&member.name)) }
+            b { (badge(member_tone(member))) (member.display_name()) }
             @if member.leader == Some(true) { " " span.tag { "leader" } }
             div.muted { (facts.join(" · ")) }
             @for problem in member.message.iter().chain(&member.alarms) { div { (problem) } }

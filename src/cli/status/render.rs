@@ -262,10 +262,8 @@ fn etcd(view: &View, health: Option<&Health<'_>>) -> Item {
     if health.learners > 0 {
         text += &format!(", {} joining", health.learners);
     }
-    if let Some(leader) = health.leader {
-        // A member that has replaced another has a suffix, which no machine's name can have.
-        let machine = leader.split('_').next().unwrap_or(leader);
-        text += &format!(", {machine} leads");
+    if let Some(leader) = view.members().iter().find(|it| it.leader == Some(true)) {
+        text += &format!(", {} leads", leader.display_name());
     }
     let mut below: Vec<Item> = health.problem.into_iter().map(condition).collect();
     below.extend(health.unhealthy.iter().copied().map(member));
@@ -275,7 +273,7 @@ fn etcd(view: &View, health: Option<&Health<'_>>) -> Item {
 fn member(member: &MemberStatus) -> Item {
     let mut text = format!(
         "{}: {}",
-        member.machine.as_ref().unwrap_or(&member.name),
+        member.display_name(),
         member.message.as_deref().unwrap_or("healthy")
     );
     if !member.alarms.is_empty() {

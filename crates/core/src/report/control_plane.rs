@@ -66,7 +66,9 @@ impl View {
         self.etcd_cluster()?.status.as_ref()
     }
 
-    fn members(&self) -> &[MemberStatus] {
+    /// The members of its etcd.
+    #[doc(hidden)]
+    pub fn members(&self) -> &[MemberStatus] {
         self.etcd_status().map_or(&[], |etcd| &etcd.members)
     }
 
@@ -115,7 +117,8 @@ impl View {
     }
 
     /// Refers to a command that shows more, ready to be typed.
-    fn see(&self, command: &str) -> String {
+    #[doc(hidden)]
+    pub fn see(&self, command: &str) -> String {
         let object = &self.control_plane;
         let namespace = object.namespace().unwrap_or_default();
         format!("see seedbed {command} {} -n {namespace}", object.name_any())
@@ -130,10 +133,8 @@ impl View {
         let unbooted = joined(self.unbooted())?;
         let config = self.control_plane.spec.machine_config.as_ref();
         Some(match config.and_then(|config| config.format) {
-            Some(MachineConfigFormat::Script) => {
-                format!("set up {unbooted} with the command below")
-            }
-            _ => format!("boot {unbooted} with the user data below"),
+            Some(MachineConfigFormat::Script) => format!("set up {unbooted} over SSH"),
+            _ => format!("boot {unbooted} with Seedbed's user data"),
         })
     }
 }
@@ -260,7 +261,7 @@ pub fn summary(view: &View) -> Summary {
         Phase::EtcdStalled => phase.says(
             "stalled by its etcd",
             "nothing until the problem of its EtcdCluster is solved",
-            "see EtcdCluster below",
+            "solve that problem",
         ),
         Phase::Deleting => phase.says(
             "being deleted",
@@ -270,7 +271,7 @@ pub fn summary(view: &View) -> Summary {
         Phase::AwaitingEtcd => phase.says(
             "waiting for its EtcdCluster",
             "machine configs are published as soon as a member of it has answered",
-            "see below",
+            "check that EtcdCluster",
         ),
         Phase::Preparing => {
             let next = "certificates are issued and machine configs published, within seconds";
@@ -291,7 +292,7 @@ pub fn summary(view: &View) -> Summary {
         ),
         Phase::Completing if true_reason(conditions, RECONCILING) == Some(Reason::AddonFailed) => {
             let next = "it is tried again; repairs, renewals and rollouts go on";
-            phase.says("serving, without one of its addons", next, "fix the addon, see below")
+            phase.says("serving, without one of its addons", next, "fix the addon")
         }
         Phase::Completing => phase.says(
             "almost ready: all API servers answer",
@@ -317,9 +318,11 @@ fn ready(view: &View, mut summary: Summary) -> Summary {
         Some(look_at(pod))
     } else if is_false(view.conditions(), UP_TO_DATE) {
         Some(match rollout.map(|rollout| rollout.phase) {
-            None => "see below; machines keep what they have booted from".to_owned(),
+            None => {
+                "update the outdated machines, which keep what they have booted from".to_owned()
+            }
             // No rollout brings what is missing, such as another kubelet.
-            Some(RolloutPhase::Idle) => "see below".to_owned(),
+            Some(RolloutPhase::Idle) => "update the outdated machines".to_owned(),
             Some(_) => view.see("plan"),
         })
     } else {
@@ -495,8 +498,10 @@ fn changing(view: &View) -> Summary {
         // Usually a machine is lost: its member stays, or is not replaced, until somebody acts.
         (Some(Reason::StepHeld), None) if view.boot().is_none() => says(
             "unable to change its etcd members safely",
-            &format!("nothing until the problem below is solved, {explain}"),
-            view.look_after().as_deref().unwrap_or("see below"),
+            &format!("nothing until that is safe, {explain}"),
+            view.look_after()
+                .as_deref()
+                .unwrap_or("see what etcd is waiting for"),
         ),
         // Between two machines, etcd's leader moves or a window closes.
         (_, None) if view.changes_in_place() && view.boot().is_none() => in_place(),

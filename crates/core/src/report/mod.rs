@@ -195,7 +195,7 @@ fn under_way(reason: Reason) -> Phase {
     }
 }
 
-/// What a person has to know first.
+/// What a person has to know first. It has to make sense alone: lists, JSON and the dashboard have no details below it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Summary {
     /// Determines the exit code and the wording.
@@ -277,10 +277,10 @@ fn general<K: Resource<DynamicType = ()>>(
         }
         Phase::QuorumLost => {
             let silent = members.iter().filter(|member| member.id.is_none());
-            let machines = silent.map(|member| member.machine.as_deref().unwrap_or(&member.name));
+            let machines = silent.map(MemberStatus::display_name);
             let first = match joined(machines) {
                 Some(silent) => format!("bring back {silent} with the same disks"),
-                None => "see why the members below are not healthy".to_owned(),
+                None => "see why its members are not healthy".to_owned(),
             };
             let act = format!("{first}, or else run: seedbed restore {name} -n {namespace}");
             let next = "nothing until quorum is back";
@@ -289,7 +289,7 @@ fn general<K: Resource<DynamicType = ()>>(
         Phase::DatabaseFull => phase.says(
             "read-only, as etcd's database has reached its quota",
             "Seedbed compacts and defragments it, and etcd takes writes again if that frees enough",
-            "if it does not, raise quota-backend-bytes, see below",
+            "if it does not, raise quota-backend-bytes",
         ),
         Phase::DataCorrupt => phase.says(
             "read-only, as etcd has found the data of a member corrupt",
@@ -299,8 +299,8 @@ fn general<K: Resource<DynamicType = ()>>(
         Phase::Deleting => phase.says("being deleted", "its Secrets go with it", "none"),
         _ => {
             let progress = message(conditions, RECONCILING).filter(|_| phase != Phase::Degraded);
-            let next = progress.unwrap_or("it recovers when the problem below is solved");
-            phase.says("not ready", next, "see below")
+            let next = progress.unwrap_or("it recovers when the problem is solved");
+            phase.says("not ready", next, "see why it is not ready")
         }
     }
 }
@@ -311,39 +311,39 @@ fn stalled(conditions: &[Condition]) -> Summary {
         Some(Reason::MissingInput) => says(
             "stalled by a missing Secret or ConfigMap",
             "nothing until it exists",
-            "create it, see below",
+            "create it",
         ),
         Some(Reason::FoundingHalted) => says(
             "stalled by the record of its etcd",
             "nothing until the record of its etcd is in order",
-            "restore what is named below",
+            "restore that record",
         ),
         Some(Reason::EndpointUnreachable) => says(
             "stalled by its new endpoint",
             "clients keep the endpoint that they have",
-            "correct spec.endpoint or what is behind it, see below",
+            "correct spec.endpoint or what is behind it",
         ),
         Some(Reason::AwaitingApproval) => says(
             "waiting for approval",
             "no machine changes until then",
-            "approve it with the command below",
+            "approve the plan",
         ),
         Some(Reason::RolloutHeld) => says(
             "stalled by a blocked rollout",
             "no machine changes until you act",
-            "unblock it, see below",
+            "unblock it",
         ),
         Some(Reason::RolloutFailed) => says(
             "stalled by a failed rollout",
             "no other machine changes",
-            "correct the spec, or try again with the command below",
+            "correct the spec, or approve the plan to try again",
         ),
         Some(Reason::InvalidSpec | Reason::NotYetSupported | Reason::InvalidObject) => says(
             "stalled by its spec",
             "nothing until the spec is changed",
-            "fix the spec, see below",
+            "fix the spec",
         ),
-        _ => says("stalled", "nothing until you act", "see below"),
+        _ => says("stalled", "nothing until you act", "see why it is stalled"),
     }
 }
 

@@ -71,7 +71,7 @@ fn a_report_is_plain_data() {
         "phase": "AwaitingMachines",
         "state": "waiting for its machines",
         "next": "etcd and the API servers start as machines boot, in any order",
-        "action": "boot cp-1 with the user data below",
+        "action": "boot cp-1 with Seedbed's user data",
     });
     assert_eq!(report["summary"], summary);
     assert_eq!(report["toBoot"], json!(["cp-1"]));
