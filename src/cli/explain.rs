@@ -274,7 +274,7 @@ fn under_way(pending: &PendingOperation) -> String {
     if let Some(message) = &pending.message {
         let what = match pending.is_delayed() {
             true => "it is given up once its API server is back, unless this ends",
-            false => "the last try failed",
+            false => "the last attempt failed",
         };
         let _ = write!(text, "; {what}: {message}");
     }
@@ -345,8 +345,8 @@ mod tests {
             "  cp-1 (a1), Voter, leader: healthy\n",
             "  cp-4_1 on cp-4, Unstarted: nothing answers; it and its machine are silent since \
              2026-11-26T10:00:00Z\n",
-            "  remove member b2 of machine cp-2, try 2, recorded 2026-11-26T10:01:00Z; because it \
-             is lost; the last try failed: etcdserver: unhealthy cluster\n",
+            "  remove member b2 of machine cp-2, attempt 2, recorded 2026-11-26T10:01:00Z; because it \
+             is lost; the last attempt failed: etcdserver: unhealthy cluster\n",
             "  remove member b2 of machine cp-2 is held by I1: why\n  add learner is held by I4\n",
             "  /u of ControlPlane one, Orphaned\n",
             "  2026-11-26T10:00:30Z  remove member b2 of machine cp-2, held by I1: 1 of 2 would be \

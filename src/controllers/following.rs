@@ -22,7 +22,7 @@ use crate::workload::pages::pages;
 const NAMED: usize = 8;
 
 /// All that a machine lacks whose turn has not come yet.
-pub const NEW_FILES: &str = "it has yet to take its new files";
+pub const NEW_FILES: &str = "waiting for its new files";
 
 /// What workers have to follow. `None`: it has never changed.
 pub fn hash(object: &ControlPlane) -> Option<String> {

@@ -91,7 +91,7 @@ async fn pull(api: &Api<Pod>, wanted: &Pull<'_>, retries: bool) -> Result<Pulled
     };
     let pulls = format!("{machine} pulls {image}");
     // Its kubelet does not say whether the image is there. It is once the first machine has restarted.
-    let waits = format!("{pulls} unless it is there");
+    let waits = format!("making sure that {machine} has {image}");
     let Some(kept) = kept else {
         let pod = pod(machine, program, image);
         within(CALL_DEADLINE, api.create(&post_params(), &pod)).await?;
@@ -213,7 +213,7 @@ mod tests {
             image: Some("etcd:1"),
         };
         let waits = prepull(&client, &[wanted], true).await;
-        let said = "cp-1 pulls etcd:1 unless it is there";
+        let said = "making sure that cp-1 has etcd:1";
         assert_eq!(waits.unwrap().as_deref(), Some(said));
     }
 

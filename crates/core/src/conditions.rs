@@ -48,7 +48,7 @@ types! {
     /// The etcd cluster exists: one of its initial members has answered.
     FOUNDED = "Founded"
     /// The members are as wanted, and no change is in progress. Otherwise the message names the step in
-    /// progress, and the rule that holds back each other step.
+    /// progress, and why others have to wait.
     MEMBERSHIP_SETTLED = "MembershipSettled"
     /// Every ControlPlane that uses the EtcdCluster has its own keys there and cannot access others. The
     /// message also lists keys of deleted ControlPlanes.
@@ -156,7 +156,7 @@ reasons! {
     /// The operator is adding, promoting or removing etcd members, or is about to. Or it leaves them as they are while a
     /// machine restarts.
     MembershipChanging
-    /// A rule holds back a change of etcd members. The message names both.
+    /// A change of etcd members is not safe yet. The message says why, and `seedbed explain` names the rule.
     StepHeld
     /// The number of voters is even, which survives no more failures than one voter less.
     EvenMembers

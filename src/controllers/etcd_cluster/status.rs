@@ -281,7 +281,7 @@ fn settled(
         let changing = said.status == "False";
         return changing.then(|| (Reason::MembershipChanging, said.message.clone()));
     }
-    let reason = if membership.is_changing() {
+    let reason = if membership.is_changing() || membership.is_pausing() {
         Reason::MembershipChanging
     } else if membership.decision.held.is_empty() {
         Reason::Degraded
@@ -303,7 +303,7 @@ fn odd_members(conditions: &mut Conditions, plan: &Plan) {
     let membership = plan.members.membership();
     let overdue = membership.is_some_and(|known| known.facts.even_overdue);
     let text = format!(
-        "{} voters survive no more failures than {}{}",
+        "{} voters tolerate only as many failures as {} would{}",
         plan.voters,
         plan.voters - 1,
         if overdue {

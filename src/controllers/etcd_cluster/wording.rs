@@ -47,11 +47,16 @@ impl Phrase {
     }
 
     pub(super) fn held(&self, why: &str) -> String {
-        if why.starts_with("waiting ") {
+        if is_wait(why) {
             return why.to_owned();
         }
         format!("cannot {} {} yet: {why}", self.0[0], self.1)
     }
+}
+
+/// Whether the reason for holding a step is a whole message, which needs no mention of the step.
+pub(super) fn is_wait(why: &str) -> bool {
+    why.starts_with("waiting ")
 }
 
 /// A stored decision as one sentence. `machine` finds the machine of a member ID.

@@ -165,7 +165,7 @@ impl AgentTrust {
 
 /// Gives the same message each time, however the network fails. Takes a connection of its own.
 async fn check_listens(at: &HostPort, context: &Context) -> Result<(), String> {
-    let why = "its agent is restarting, or the machine has not booted from a Secret with one";
+    let why = "its agent is restarting, or is not installed yet";
     let listens = context.dialer().listens(at).await.then_some(());
     listens.ok_or_else(|| format!("nothing listens at {at}: {why}"))
 }

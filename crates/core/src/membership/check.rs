@@ -75,11 +75,16 @@ fn hold(condition: bool, why: impl FnOnce() -> String) -> Result<(), String> {
 fn whole(facts: &Facts, but: Option<MemberId>) -> Result<(), String> {
     let mut voters = facts.voters().filter(|member| Some(member.id) != but);
     if let Some(sick) = voters.find(|member| !member.healthy()) {
-        return Err(format!("voter {} is not healthy", sick.name));
+        return Err(format!("etcd on {} is not healthy", sick.display_name()));
     }
-    facts.learners().next().map_or(Ok(()), |learner| {
-        Err(format!("learner {} is on its way", learner.name))
-    })
+    facts
+        .learners()
+        .next()
+        .map_or(Ok(()), |learner| Err(still_joining(learner)))
+}
+
+fn still_joining(learner: &Member) -> String {
+    format!("{} is still joining", learner.display_name())
 }
 
 /// The voter that the step would remove.
@@ -218,7 +223,7 @@ pub fn unstarted(step: &Step, facts: &Facts) -> Result<(), String> {
         && facts.voters().all(|member| member.leaving.is_none());
     hold(
         learner.stays() && learner.progress != Progress::Stalled && !needless,
-        || format!("learner {} is on its way", learner.name),
+        || still_joining(learner),
     )
 }
 

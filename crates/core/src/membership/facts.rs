@@ -127,6 +127,12 @@ pub enum Progress {
 }
 
 impl Member {
+    /// What people call it: the name of its machine, or else its own.
+    #[doc(hidden)]
+    pub fn display_name(&self) -> &str {
+        self.machine.as_ref().unwrap_or(&self.name)
+    }
+
     /// Whether both samples were good.
     pub fn healthy(&self) -> bool {
         self.health == Health::Healthy

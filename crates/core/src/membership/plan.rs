@@ -133,10 +133,7 @@ fn state(facts: &Facts, outlook: Outlook) -> String {
     }
     for member in facts.listed() {
         if let Health::Unhealthy(why) = &member.health {
-            text += &format!(
-                "; {}: {why}",
-                member.machine.as_ref().unwrap_or(&member.name)
-            );
+            text += &format!("; {}: {why}", member.display_name());
         }
     }
     // Otherwise nothing would say why a cluster with all its voters is still changing.

@@ -86,7 +86,7 @@ fn promotions(facts: &Facts, proposals: &mut Vec<Proposal>) {
                     id: learner.id,
                     machine: machine.clone(),
                 },
-                because: format!("{} has caught up", learner.name),
+                because: format!("{} has caught up", learner.display_name()),
             });
         }
     }
@@ -106,10 +106,14 @@ fn additions(facts: &Facts, proposals: &mut Vec<Proposal>) {
     };
     let because = match leaving {
         Some(member) if facts.voter_count() >= facts.goal.size => {
-            format!("{} needs a replacement: {}", member.name, reason(member))
+            format!(
+                "{} needs a replacement: {}",
+                member.display_name(),
+                reason(member)
+            )
         }
         _ => format!(
-            "{} of {} voters are there",
+            "etcd has {} of {} voters",
             facts.voter_count(),
             facts.goal.size
         ),
@@ -208,7 +212,7 @@ fn reason(member: &Member) -> &str {
 
 /// Removes a member; if it leads, leadership is moved first (I12).
 fn remove(member: &Member, why: &str, facts: &Facts, proposals: &mut Vec<Proposal>) {
-    let because = format!("{}: {why}", member.name);
+    let because = format!("{}: {why}", member.display_name());
     hand_over(member, &because, facts, proposals);
     proposals.push(Proposal {
         step: Step::Remove {

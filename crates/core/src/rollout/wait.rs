@@ -36,7 +36,7 @@ impl Wait {
             Self::Drain(how) => format!("{machine} is being {how}ed"),
             Self::Request => format!("{machine} is next"),
             Self::Window(namespace, name) => format!(
-                "waiting until etcd can spare {machine}; see seedbed explain {name} -n {namespace}"
+                "waiting for a safe moment to restart {machine}; see seedbed explain {name} -n {namespace}"
             ),
             Self::Files => format!("sending {machine} its new files"),
             Self::Refused(text) | Self::Step(text) => format!("{machine}: {text}"),

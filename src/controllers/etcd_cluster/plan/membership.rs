@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::super::observed::Observed;
-use super::super::wording::{CLOSED, GIVEN_UP, Phrase, VERIFIED};
+use super::super::wording::{CLOSED, GIVEN_UP, Phrase, VERIFIED, is_wait};
 use super::inputs::{
     accepted_rollback, goal, loss_timeout, operation, pending, recorded, removal_delay,
 };
@@ -250,6 +250,12 @@ impl Membership {
             || self.facts.learners().next().is_some()
     }
 
+    /// Whether a step only waits for the pause after a change (I20), which ends by itself.
+    pub(crate) fn is_pausing(&self) -> bool {
+        let mut held = self.decision.held.iter();
+        held.any(|held| held.by == Invariant::Settle)
+    }
+
     /// Running members whose published machine config would still start them on an empty disk (I9), with one sentence each.
     pub fn unguarded(&self) -> impl Iterator<Item = String> {
         let runs = |member: &&Member| !matches!(member.health, Health::Unhealthy(_));
@@ -258,7 +264,7 @@ impl Membership {
         unguarded.map(|member| {
             format!(
                 "etcd has just started on {}: do not reimage that machine now",
-                member.machine.as_ref().unwrap_or(&member.name)
+                member.display_name()
             )
         })
     }
@@ -283,26 +289,22 @@ impl Membership {
     pub fn explanation(&self) -> String {
         let mut parts = Vec::new();
         let phrase = |step: &str| Phrase::of(step, |id| self.machine(id));
-        if let Some(pending) = &self.pending {
-            let doing = |operation: Operation| phrase(&operation.step.to_string()).in_progress();
-            let mut text = operation(pending).map_or_else(|why| why, doing);
-            if pending.is_delayed() {
-                text += ", once its API server has stopped";
-            } else if let Some(tries @ 2..) = pending.attempts {
-                text += &format!(", attempt {tries}");
-            }
-            parts.push(text);
-        }
+        let pending = self.pending.as_ref();
+        parts.extend(pending.map(|pending| describe(pending, |step| phrase(step).in_progress())));
         parts.extend(self.refused.clone());
-        let held = self.decision.held.iter();
-        parts.extend(held.map(|held| phrase(&held.step).held(&held.why)));
-        if !self.decision.held.is_empty() {
+        let held = &self.decision.held;
+        // Other steps queue behind a wait that ends by itself. `seedbed explain` lists them.
+        match held.iter().find(|held| is_wait(&held.why)) {
+            Some(wait) => parts.push(wait.why.clone()),
+            None => parts.extend(held.iter().map(|held| phrase(&held.step).held(&held.why))),
+        }
+        if !held.is_empty() {
             parts.extend(lacks_replacement(&self.facts));
         }
         if let Some(why) = self.snapshot_fault.as_ref().filter(|_| self.wants_snapshot) {
             parts.push(format!("the last snapshot could not be verified: {why}"));
         }
-        if self.pending.is_none() && self.decision.held.is_empty() {
+        if self.pending.is_none() && held.is_empty() {
             parts.push(self.decision.because.clone());
         }
         Clauses(parts).to_string()
@@ -311,11 +313,17 @@ impl Membership {
 
 /// The operation in words, and how often it was tried.
 pub fn words(pending: &PendingOperation) -> String {
-    let words = operation(pending).map_or_else(|why| why, |operation| operation.step.to_string());
-    match (pending.attempts, pending.is_delayed()) {
-        (_, true) => format!("{words}, once its API server has had time to stop"),
-        (Some(tries), false) => format!("{words}, try {tries}"),
-        (None, false) => words,
+    describe(pending, str::to_owned)
+}
+
+/// As [`words`], with the step rephrased.
+fn describe(pending: &PendingOperation, phrase: impl Fn(&str) -> String) -> String {
+    let step = operation(pending).map(|operation| phrase(&operation.step.to_string()));
+    let step = step.unwrap_or_else(|why| why);
+    match pending.attempts {
+        _ if pending.is_delayed() => format!("{step}, once its API server has stopped"),
+        Some(attempt @ 2..) => format!("{step}, attempt {attempt}"),
+        _ => step,
     }
 }
 

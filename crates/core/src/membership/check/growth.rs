@@ -1,6 +1,6 @@
 //! The rules for growing a cluster: additions and promotions.
 
-use super::{Facts, Health, Progress, Step, hold, quorum, removed_voter};
+use super::{Facts, Health, Progress, Step, hold, quorum, removed_voter, still_joining};
 use crate::membership::goal::{Candidate, MAX_ATTEMPTS};
 use crate::membership::verdict::Freeze;
 
@@ -12,7 +12,7 @@ pub fn promotion(step: &Step, facts: &Facts) -> Result<(), String> {
     let Some(learner) = facts.learners().find(|member| member.id == *id) else {
         return Err(format!("no learner {id} is listed"));
     };
-    let machine = learner.machine.as_ref().unwrap_or(&learner.name);
+    let machine = learner.display_name();
     hold(!learner.started, || {
         format!("waiting for etcd to start on {machine}")
     })?;
@@ -50,10 +50,13 @@ pub fn addition(step: &Step, facts: &Facts) -> Result<(), String> {
         || format!("machine {machine} is not free to be a member"),
     )?;
     if let Some(learner) = facts.learners().next() {
-        return Err(format!("learner {} comes first", learner.name));
+        return Err(still_joining(learner));
     }
     if let Some(unstarted) = facts.listed().iter().find(|member| !member.started) {
-        return Err(format!("member {} has yet to start", unstarted.name));
+        return Err(format!(
+            "etcd has not started on {}",
+            unstarted.display_name()
+        ));
     }
     let (voters, healthy) = (facts.voter_count(), facts.healthy_voters());
     let needed = quorum(voters + 1);
@@ -88,8 +91,7 @@ pub fn parity(step: &Step, facts: &Facts) -> Result<(), String> {
     let free = free_machines(facts).count();
     hold(grows_even && free < needed_elsewhere, || {
         format!(
-            "{} voters survive no more losses than {voters}, and no machine is free for one more{}{}",
-            voters + 1,
+            "that would leave an even number of voters, as no other machine is free{}{}",
             kept_out(facts),
             given_up(facts)
         )
@@ -149,7 +151,7 @@ pub fn amnesia(step: &Step, facts: &Facts) -> Result<(), String> {
     if let Step::Promote { id, machine } = step {
         let unguarded = facts.member(*id).is_some_and(|member| !member.guarded);
         return hold(unguarded, || {
-            format!("the config of machine {machine} does not check its disk yet")
+            format!("waiting for the machine config of {machine} to guard its etcd data")
         });
     }
     let Step::AddLearner { machine, .. } = step else {

@@ -32,7 +32,7 @@ pub fn survives_restart(member: &Member, facts: &Facts) -> Result<(), String> {
     })?;
     let is_gone = !member.healthy() && machine.is_some_and(|machine| machine.is_silent);
     hold(is_gone, || {
-        format!("{} and its machine do not answer", member.name)
+        format!("{} does not answer", member.display_name())
     })?;
     whole(facts, Some(member.id))?;
     let others = facts.voter_count().saturating_sub(1);

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 
 use super::ProbeRound;
 use super::list::Listed;
-use crate::domain::{MemberId, rfc3339};
+use crate::domain::MemberId;
 use crate::membership::history::{History, MemberChange};
 use crate::membership::step::Step;
 
@@ -37,15 +37,20 @@ pub(super) fn notice(
         !listed.is_learner && seen.is_some_and(|seen| seen.good_since == Some(now))
     });
     if history.list.is_empty() {
-        begin("the members were first seen", PAUSE, now, history);
+        begin(
+            "the operator has only just begun to watch it",
+            PAUSE,
+            now,
+            history,
+        );
     } else if history.list != list {
-        begin("the members changed", PAUSE, now, history);
+        begin("its members have just changed", PAUSE, now, history);
     } else if leader.is_some() && history.leader.is_some() && history.leader != leader {
         if !asked_for(leader, round) {
-            begin("the leader changed", LEADER_PAUSE, now, history);
+            begin("its leader has just changed", LEADER_PAUSE, now, history);
         }
     } else if let Some(listed) = returned {
-        let what = format!("{} came back", listed.name);
+        let what = format!("{} has just come back", listed.name);
         begin(&what, PAUSE, now, history);
     }
     history.list = list;
@@ -66,7 +71,7 @@ fn begin(what: &str, pause: Duration, now: Timestamp, history: &mut History) {
         .is_some_and(|change| change.until > until);
     if !later {
         history.change = Some(MemberChange {
-            what: format!("{what} at {}", rfc3339(now)),
+            what: what.to_owned(),
             until,
             rounds: ROUNDS,
         });
@@ -77,7 +82,7 @@ fn begin(what: &str, pause: Duration, now: Timestamp, history: &mut History) {
 pub(super) fn unsettled(round: &ProbeRound<'_>, history: &mut History) -> Option<String> {
     let change = history.change.as_ref()?;
     if round.now < change.until || change.rounds > 0 {
-        return Some(format!("{}; a pause follows every change", change.what));
+        return Some(format!("waiting for etcd to settle, as {}", change.what));
     }
     history.change = None;
     None
