@@ -53,6 +53,7 @@ mod seed;
 pub mod status;
 mod terminal;
 mod up;
+mod wrap;
 
 /// Highly available Kubernetes control planes on your own machines.
 #[derive(Parser)]

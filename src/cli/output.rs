@@ -13,6 +13,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use terminal_size::{Height, Width, terminal_size_of};
 
+use super::wrap::for_stdout;
 use super::{printable, told};
 use crate::domain::is_invisible;
 use crate::runtime::clock::Clock;
@@ -161,7 +162,7 @@ impl Output {
     fn written(&self, answer: &Answer) -> Result<String, Box<dyn Error>> {
         let has_no_colour = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
         Ok(match self.output {
-            None => answer.text.written(is_screen() && !has_no_colour),
+            None => for_stdout(answer.text.written(is_screen() && !has_no_colour)),
             Some(Format::Json) => escaped(&serde_json::to_string_pretty(&answer.data)?) + "\n",
             Some(Format::Yaml) => printable(&to_yaml(&answer.data)?),
         })

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::args::SiteArgs;
+use super::wrap::for_stdout;
 use super::{printable, seed};
 use crate::crd::{RestorePlan, RestoreRole};
 use crate::deliver::Options;
@@ -73,14 +74,14 @@ pub(super) async fn restore(args: Restore, out: &mut impl Write) -> Result<()> {
             Ok(writeln!(
                 out,
                 "{}",
-                printable(&described(site.name(), plan, true))
+                for_stdout(printable(&described(site.name(), plan, true)))
             )?)
         };
         let done = Box::pin(rescue::restore(&site, &request, show)).await?;
         return Ok(write!(
             out,
             "{}",
-            printable(&rescued(&site, done.as_ref()))
+            for_stdout(printable(&rescued(&site, done.as_ref())))
         )?);
     };
     if args.backup.is_some() != args.identity.is_some() {
@@ -98,7 +99,7 @@ pub(super) async fn restore(args: Restore, out: &mut impl Write) -> Result<()> {
         Ok(writeln!(
             out,
             "\n{}",
-            printable(&described(name, plan, false))
+            for_stdout(printable(&described(name, plan, false)))
         )?)
     };
     let to_do = Box::pin(restore::restore(&client, &namespace, &request, show)).await?;
