@@ -73,7 +73,7 @@ fn a_lost_quorum_is_repaired_with_one_command_and_the_old_members_join_again() {
         block_until("the status to say how old machines join", LIMIT, || {
             let said = stage.seedbed(&["status", "rescue", "-n", NAMESPACE])?;
             ensure!(
-                said.contains("before the restore only has to run"),
+                said.contains("before the restore only has to be turned on"),
                 "{said}"
             );
             Ok(())

@@ -1,7 +1,7 @@
 //! The whole text of `seedbed status` for every state of a control plane, and the exit code.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use seedbed::cli::status::{Phase, render, verdict};
+use seedbed::cli::status::{Phase, headline, render, verdict};
 use seedbed::conditions::REASONS;
 use serde_json::{Value, json};
 
@@ -197,6 +197,23 @@ fn ready_with_an_older_version() {
     let why = "the kubelet of cp-2 is v1.37.0";
     state.set("UpToDate", "False", "Degraded", why);
     check("ready-outdated", &state, 0);
+}
+
+#[test]
+fn the_pod_of_a_machine_that_is_away_needs_no_action_of_its_own() {
+    let names_flannel = |phase: &str, machines: i32, pods: i32| {
+        let mut state = State::ready();
+        let status = &mut state.control_plane["status"];
+        status["rollout"] = json!({"phase": phase});
+        (status["replicas"], status["readyReplicas"]) = (json!(3), json!(machines));
+        status["components"] =
+            json!([{"name": "flannel", "namespace": "kube-system", "ready": pods, "desired": 4}]);
+        headline(&state.view()).contains("flannel has")
+    };
+    assert!(names_flannel("Idle", 3, 3));
+    assert!(!names_flannel("Rolling", 3, 3));
+    assert!(!names_flannel("Idle", 2, 3));
+    assert!(names_flannel("Rolling", 2, 2));
 }
 
 /// `seedbed plan` has nothing to add about an outdated kubelet that no rollout replaces, so the status does not refer to it.

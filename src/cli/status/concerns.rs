@@ -6,7 +6,7 @@ use kube::ResourceExt;
 
 use super::overview::{Backups, Pool};
 use crate::conditions::{CERTIFICATES_VALID, READY, is_true};
-use crate::crd::{ComponentStatus, ControlPlaneStatus, NodePool};
+use crate::crd::{ComponentStatus, ControlPlaneStatus, NodePool, RolloutPhase};
 use crate::domain::{NodeName, parse_go_duration};
 use crate::objects::names::ANNOTATION_KEYS_SAVED;
 use crate::ops::completion::is_script;
@@ -79,11 +79,22 @@ fn of_component(component: &ComponentStatus, status: &ControlPlaneStatus) -> Opt
         component.namespace.parse::<NodeName>().ok()?,
     );
     let ComponentStatus { ready, desired, .. } = *component;
+    // A machine that is down or is being changed takes its pod along, and the summary names it.
+    let down = status
+        .replicas
+        .unwrap_or(0)
+        .saturating_sub(status.ready_replicas.unwrap_or(0));
+    let rollout = status.rollout.as_ref();
+    let away = down.max(
+        rollout
+            .is_some_and(|it| it.phase == RolloutPhase::Rolling)
+            .into(),
+    );
     Some(if let Some(node) = &component.only_node {
         format!(
             "DNS depends on {node} alone; spread it with kubectl -n {namespace} rollout restart deployment {name}"
         )
-    } else if ready < desired || (ready == 0 && name.as_str() == "coredns") {
+    } else if ready.saturating_add(away) < desired || (ready == 0 && name.as_str() == "coredns") {
         format!(
             "{name} has {ready} of {desired} pods ready; see kubectl -n {namespace} get pods -o wide"
         )

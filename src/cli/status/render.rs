@@ -350,7 +350,7 @@ pub fn boot_commands(view: &View, unbooted: &[NodeName], out: &mut String) {
         return;
     };
     if is_restored(view.etcd.as_ref().ok().and_then(Option::as_ref)) {
-        *out += "\nA machine that has its disk from before the restore only has to run. For the others:\n";
+        *out += "\nA machine that has its disk from before the restore only has to be turned on. The rest is for new or erased ones.\n";
     }
     let object = &view.control_plane;
     let format = object

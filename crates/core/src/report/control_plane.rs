@@ -478,15 +478,12 @@ fn changing(view: &View) -> Summary {
             says("changing its endpoint", next, "none")
         }
         (_, Some((machine, request))) => match request.as_deref().and_then(RolloutWindow::parse) {
-            Some(window) => {
-                let is = match window.is_for_kubelet {
-                    true => format!("restarting the kubelet of {machine}"),
-                    // The window does not tell whether pods restart, the machine reboots, or only a file is written.
-                    false => format!("changing {machine} in place"),
-                };
-                let next = "the other machines follow, one after the other";
-                says(&is, next, &watch)
-            }
+            // The window does not tell whether pods or the kubelet restart, or the machine reboots.
+            Some(_) => says(
+                &format!("changing {machine} in place"),
+                "the other machines follow, one after the other",
+                &watch,
+            ),
             None => says(
                 &format!("holding etcd membership changes while {machine} restarts"),
                 "they resume afterwards, or after 15 minutes",
