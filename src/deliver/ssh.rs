@@ -1,8 +1,9 @@
 //! The connections of one command. `openssh` makes them, and tests simulate that.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,12 +12,17 @@ use bytes::Bytes;
 use futures::future::join_all;
 use futures::stream::BoxStream;
 use kube::Client;
+use tokio::time::timeout;
 
 use super::Host;
 use crate::controllers::{Dialer, Server};
 use crate::domain::HostPort;
 use crate::pki::KeyPair;
+use crate::reporter::Progress;
 use crate::workload::ClientError;
+
+/// A login that takes longer gets a line of progress. A machine that is off takes half a minute.
+const SLOW_LOGIN: Duration = Duration::from_secs(3);
 
 /// How long one script may take, with what it waits for.
 pub(super) const LONGEST: Duration = Duration::from_secs(30 * 60);
@@ -116,9 +122,17 @@ impl Ssh {
     /// from the user come afterwards, in turn.
     pub(crate) async fn connect_all<'a>(&self, hosts: impl Iterator<Item = &'a Host>) {
         let new = hosts.filter(|host| !self.has_tried(&host.destination));
-        let destinations: BTreeSet<&str> = new.map(|host| &*host.destination).collect();
-        join_all(destinations.iter().map(|one| self.log_in(one, false))).await;
-        for destination in destinations {
+        let names: BTreeMap<&str, &str> = new.map(|it| (&*it.destination, &*it.name)).collect();
+        let logins = names.iter().map(async |(destination, name)| {
+            let mut login = pin!(self.log_in(destination, false));
+            if timeout(SLOW_LOGIN, &mut login).await.is_err() {
+                let progress = Progress(name);
+                progress.show("waiting for SSH");
+                let _ = login.await;
+            }
+        });
+        join_all(logins).await;
+        for destination in names.keys() {
             // Whoever needs this machine gets the error again.
             let _ = self.connect(destination).await;
         }
