@@ -282,7 +282,7 @@ impl Written {
 
     fn refusal(&self, error: &kube::Error, run: Run) -> Wait {
         let (title, kube::Error::Api(status)) = (&self.title, error) else {
-            return Wait::For(reason(error));
+            return Wait::Because(reason(error));
         };
         // The API server quotes values.
         let why = match &*self.resource.kind {

@@ -117,7 +117,10 @@ pub(crate) async fn awaited(
         let hosts = inventory.hosts.iter();
         for host in hosts.filter(|host| missing.contains(&&host.name) && !done.contains(&host.name))
         {
-            let target = inventory.target(&secrets, host).await.map_err(Wait::For)?;
+            let target = inventory
+                .target(&secrets, host)
+                .await
+                .map_err(Wait::Because)?;
             targets.extend(target.filter(|target| target.joined.is_none()));
         }
     }
@@ -157,7 +160,7 @@ async fn is_complete(client: Client, site: &Site) -> Result<(), Wait> {
             );
             return Err(match is_true(&status.conditions, STALLED) {
                 true => Wait::Blocked(text),
-                false => Wait::For(text),
+                false => Wait::Because(text),
             });
         }
     }

@@ -270,7 +270,7 @@ impl Inventory {
     /// Waits until a worker has its Node again.
     pub(crate) async fn rejoined(&self, api: &Api<Secret>, host: &Host) -> Result<(), String> {
         let has_joined = async || {
-            let secret = self.secret(api, host).await.map_err(Wait::For)?;
+            let secret = self.secret(api, host).await.map_err(Wait::Because)?;
             secret
                 .filter(|secret| !has_token(secret))
                 .ok_or_else(|| Wait::For("its Node".to_owned()))

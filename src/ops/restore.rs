@@ -69,7 +69,7 @@ pub(crate) async fn restore(
         let restore = get(&api, &name).await?;
         match restore.phase() {
             RestorePhase::Completed => Ok(restore.status.unwrap_or_default().to_do),
-            _ => Err(Wait::For(message(&restore))),
+            _ => Err(Wait::Because(message(&restore))),
         }
     };
     Ok(Waiter::new(request.cluster, DEADLINE)

@@ -139,7 +139,7 @@ fn turn(
         None => of_status(object, |_| {
             (!is_true(&status.conditions, STALLED)).then_some(())
         })
-        .and(Err(Wait::For(awaited.clone()))),
+        .and(Err(Wait::Because(awaited.clone()))),
     }
 }
 

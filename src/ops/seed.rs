@@ -241,7 +241,7 @@ impl Seed {
         let attempt = async || {
             let found = get_opt(&self.api(), name).await?;
             let found = found.ok_or_else(|| Wait::Failed(format!("{what} is gone")))?;
-            is_so(&found).map_err(Wait::For)?;
+            is_so(&found).map_err(Wait::Because)?;
             Ok(found)
         };
         Ok(Waiter::new(&what, TIMEOUT).until(attempt).await?)

@@ -161,7 +161,7 @@ impl State {
         };
         let secrets = Api::<Secret>::namespaced(client.clone(), namespace);
         let copy = secrets.get(&of_status(&object, kept)?).await?;
-        let admin = Access::read(&secrets, name).await.map_err(Wait::For)?;
+        let admin = Access::read(&secrets, name).await.map_err(Wait::Because)?;
         let keys = Keys::new(
             String::new(),
             name,

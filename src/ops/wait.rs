@@ -21,8 +21,10 @@ const LOOK: Duration = Duration::from_secs(20);
 
 /// Why something is not so yet.
 pub(crate) enum Wait {
-    /// It may come by itself.
+    /// This may come by itself: "an API server".
     For(String),
+    /// This may pass by itself: "server-1 does not answer".
+    Because(String),
     /// A person probably has to act.
     Blocked(String),
     /// Waiting cannot help.
@@ -32,7 +34,7 @@ pub(crate) enum Wait {
 /// An API server may restart at any time, so none of its errors is final.
 impl From<kube::Error> for Wait {
     fn from(error: kube::Error) -> Self {
-        Self::For(crate::kube_ext::call::reason(&error))
+        Self::Because(crate::kube_ext::call::reason(&error))
     }
 }
 
@@ -76,28 +78,31 @@ impl<'a> Waiter<'a> {
         loop {
             let (text, limit) = match attempt().await {
                 Ok(done) => return Ok(done),
-                Err(Wait::For(text)) => (text, self.limit),
+                Err(Wait::For(what)) => (format!("waiting for {what}"), self.limit),
+                Err(Wait::Because(text)) => (text, self.limit),
                 Err(Wait::Blocked(text)) => (text, BLOCKED.min(self.limit)),
                 Err(Wait::Failed(text)) => return Err(text),
             };
             if text != last {
                 (last, since, is_said) = (text, clock.monotonic(), false);
             }
-            let awaited = last
-                .trim_start_matches("etcd: ")
-                .trim_start_matches("waiting for ");
+            let reason = last.trim_start_matches("etcd: ");
             let waited = clock.monotonic().saturating_sub(since);
             if waited > limit {
                 let lines = found
                     .iter()
                     .map(|it: &Cause| format!("\n  {}: {}", it.machine, it.text));
+                let awaited = reason.trim_start_matches("waiting for ");
                 let (lines, hint) = (lines.collect::<String>(), self.hint);
                 return Err(format!(
                     "timed out waiting for {about}: {awaited}{lines}\n{hint}"
                 ));
             }
             if waited > QUIET && !std::mem::replace(&mut is_said, true) {
-                progress.show(&format!("waiting: {awaited}"));
+                progress.show(&match reason.starts_with("waiting ") {
+                    true => reason.to_owned(),
+                    false => format!("waiting: {reason}"),
+                });
             }
             if clock.monotonic() > next_look {
                 found = timeout(LOOK, Box::pin(causes())).await.unwrap_or_default();
@@ -125,9 +130,9 @@ pub(crate) fn of_status<T>(
     let message = ready
         .map(|ready| ready.message.clone())
         .filter(|text| !text.is_empty());
-    let message = message.unwrap_or_else(|| "its Nodes to become Ready".to_owned());
+    let message = message.unwrap_or_else(|| "waiting for its Nodes to become Ready".to_owned());
     wanted(status).ok_or_else(|| match is_true(&status.conditions, STALLED) {
         true => Wait::Blocked(message),
-        false => Wait::For(message),
+        false => Wait::Because(message),
     })
 }

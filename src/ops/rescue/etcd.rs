@@ -180,7 +180,7 @@ pub(super) async fn plan(rescue: &Rescue<'_>, source: Option<&Source>) -> Result
                 for machine in due {
                     order(&observed, &machine, RestoreTask::Inspect)
                         .await
-                        .map_err(Wait::For)?;
+                        .map_err(Wait::Because)?;
                 }
                 Err(Wait::For("the survivors to check their data".to_owned()))
             }
@@ -335,7 +335,7 @@ async fn next_step(
             .tunnels
             .member(&founder.address)
             .await
-            .map_err(Wait::For)?;
+            .map_err(Wait::Because)?;
         let answer = observed.tunnels.etcd.probe(&member).await;
         serves = answer.is_ok_and(|answer| answer.cluster_id == new && answer.leads());
     }
@@ -360,7 +360,7 @@ async fn next_step(
         (Some(why), _) => Err(Wait::Failed(format!(
             "{why}\nRun the same command again once that is solved."
         ))),
-        (_, Step::Wait(_)) => Err(Wait::For(next.words(&facts))),
+        (_, Step::Wait(_)) => Err(Wait::Because(next.words(&facts))),
         (_, Step::Held(why)) => Err(Wait::Blocked(why.clone())),
         _ => Ok((next.words(&facts), next)),
     }

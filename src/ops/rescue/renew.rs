@@ -100,7 +100,7 @@ pub(super) async fn confirm(rescue: &Rescue<'_>, journal: &Journal) -> Result<()
                 .await
         };
         Waiter::new(name, TIMEOUT)
-            .until(async || tell().await.map_err(Wait::For))
+            .until(async || tell().await.map_err(Wait::Because))
             .await?;
     }
     Ok(())

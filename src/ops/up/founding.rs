@@ -212,7 +212,7 @@ impl<'a> Founding<'a> {
             };
             // So that the administrators' kubeconfig works even if the operator does not.
             if let Some(problem) = workload::apply(&client, &self.objects).await.problems.pop() {
-                return Err(Wait::For(format!(
+                return Err(Wait::Because(format!(
                     "{}: {}",
                     problem.object, problem.message
                 )));
