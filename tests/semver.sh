@@ -25,7 +25,7 @@ join_crates() {
     local crate module dependencies
     dependencies=$(sed -n '/^\[dependencies\]/,/^$/p' Cargo.toml src/crd/Cargo.toml crates/*/Cargo.toml |
         awk '/ = / && !/^seedbed/ && !seen[$1]++')
-    sed -i -E '/^\[(dev-)?dependencies\]/,/^$/d; /^(default-)?members = /d' Cargo.toml
+    sed -i -E '/^\[((dev-)?dependencies|\[test\])\]/,/^$/d; /^(default-)?members = /d' Cargo.toml
     printf '\n[dependencies]\n%s\n' "$dependencies" >>Cargo.toml
     for crate in api:src/crd core:crates/core/src agent:crates/agent/src; do
         module=seedbed_${crate%:*}
