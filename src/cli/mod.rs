@@ -6,6 +6,7 @@
 use std::error::Error;
 use std::ffi::OsString;
 use std::io::{self, Write};
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::path::Path;
 use std::process::ExitCode;
 use std::rc::Rc;
@@ -65,6 +66,10 @@ pub struct Cli {
     #[command(flatten)]
     seed: seed::Choice,
 }
+
+// It was both in 0.1.0. Only the transport that tests put in keeps the compiler from seeing that.
+impl UnwindSafe for Cli {}
+impl RefUnwindSafe for Cli {}
 
 #[derive(Subcommand)]
 enum Command {

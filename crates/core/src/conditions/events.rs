@@ -50,6 +50,7 @@ macro_rules! events {
     };
 }
 
+// New ones go last, because programs can see the number of each.
 events! {
     /// The operator uses a CA, service-account keys or encryption keys that it did not create. Whoever created them controls
     /// the cluster.
@@ -76,8 +77,6 @@ events! {
     /// Objects that kubeadm creates in a new cluster, such as kube-proxy, were changed or deleted. The operator has restored
     /// them. The note names the objects, and the fields that turn addons off.
     ObjectsRestored = Normal "Restoring" on "ControlPlane"
-    /// All pods of CoreDNS ran on one Node. The operator has evicted one, so that DNS outlives that machine.
-    DnsSpread = Normal "Restoring" on "ControlPlane"
     /// The spec of an EtcdCluster that a ControlPlane owns was edited. The operator changed it back.
     FollowsControlPlane = Normal "Restoring" on "EtcdCluster"
     /// The operator starts or has finished a change of etcd members.
@@ -114,6 +113,8 @@ events! {
     EndpointChanged = Normal "Publishing" on "ControlPlane"
     /// A rotation or an extension of keys has reached its next phase, or its end.
     KeysRotated = Normal "Rotating" on "ControlPlane"
+    /// All pods of CoreDNS ran on one Node. The operator has evicted one, so that DNS outlives that machine.
+    DnsSpread = Normal "Restoring" on "ControlPlane"
 }
 
 /// Types of conditions that get an event when they flip.
