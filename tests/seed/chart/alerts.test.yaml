@@ -36,8 +36,8 @@ tests:
   # 15 and 13 days, 181 and 179 days.
   - {series: 'seedbed_object_cert_not_after_seconds{JOB,namespace="team",name="whole"}', values: 1296000x60}
   - {series: 'seedbed_object_cert_not_after_seconds{JOB,namespace="team",name="leaf"}', values: 1123200x60}
-  - {series: 'seedbed_object_ca_not_after_seconds{JOB,namespace="team",name="whole"}', values: 15638400x60}
-  - {series: 'seedbed_object_ca_not_after_seconds{JOB,namespace="team",name="ca"}', values: 15465600x60}
+  - {series: 'seedbed_object_ca_not_after_seconds{JOB,namespace="team",name="whole"}', values: 31622400x60}
+  - {series: 'seedbed_object_ca_not_after_seconds{JOB,namespace="team",name="ca"}', values: 31449600x60}
 
   - {series: 'seedbed_object_condition{JOB,kind="EtcdCluster",namespace="team",name="whole",type="BackedUp",status="True"}', values: 1x60}
   # Neither another reason nor another leader begins the wait anew.
