@@ -138,6 +138,10 @@ impl Answer {
             progress: String::new(),
         }
     }
+
+    fn progress(&self) -> String {
+        for_stdout(printable(&self.progress))
+    }
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -198,7 +202,7 @@ impl Output {
             let is_redrawn = self.is_text() && is_screen();
             match &found {
                 Ok(answer) if is_redrawn => {
-                    let frame = self.written(answer)? + "\n" + &printable(&answer.progress);
+                    let frame = self.written(answer)? + "\n" + &answer.progress();
                     write!(out, "{CLEAR}{}", fitted(&frame, screen_size()))?;
                 }
                 _ if state == shown => {}
@@ -223,7 +227,7 @@ impl Output {
     fn update(&self, answer: &Answer) -> Result<String, Box<dyn Error>> {
         let written = self.written(answer)?;
         Ok(match self.output {
-            None => format!("{written}{}\n", printable(&answer.progress)),
+            None => format!("{written}{}\n", answer.progress()),
             Some(Format::Json) => written,
             Some(Format::Yaml) => format!("---\n{written}"),
         })

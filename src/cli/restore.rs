@@ -70,19 +70,9 @@ pub(super) async fn restore(args: Restore, out: &mut impl Write) -> Result<()> {
             has_agreed: args.yes,
             options: &args.options,
         };
-        let show = |plan: &RestorePlan| {
-            Ok(writeln!(
-                out,
-                "{}",
-                for_stdout(printable(&described(site.name(), plan, true)))
-            )?)
-        };
+        let show = |plan: &RestorePlan| print(out, &(described(site.name(), plan, true) + "\n"));
         let done = Box::pin(rescue::restore(&site, &request, show)).await?;
-        return Ok(write!(
-            out,
-            "{}",
-            for_stdout(printable(&rescued(&site, done.as_ref())))
-        )?);
+        return print(out, &rescued(&site, done.as_ref()));
     };
     if args.backup.is_some() != args.identity.is_some() {
         let message = "--backup and --identity need each other, unless --file is given\n";
@@ -95,24 +85,19 @@ pub(super) async fn restore(args: Restore, out: &mut impl Write) -> Result<()> {
         lost: &args.lost,
         has_agreed: args.yes,
     };
-    let show = |plan: &RestorePlan| {
-        Ok(writeln!(
-            out,
-            "\n{}",
-            for_stdout(printable(&described(name, plan, false)))
-        )?)
-    };
+    let show = |plan: &RestorePlan| print(out, &format!("\n{}\n", described(name, plan, false)));
     let to_do = Box::pin(restore::restore(&client, &namespace, &request, show)).await?;
-    let to_do: Vec<String> = to_do
-        .iter()
-        .map(|text| format!("  - {}\n", printable(text)))
-        .collect();
-    Ok(writeln!(
-        out,
+    let to_do: Vec<String> = to_do.iter().map(|text| format!("  - {text}\n")).collect();
+    let text = format!(
         "\netcd of {name} is restored. Its API server starts, and the other machines join one by one:\n\n  \
-         seedbed status {name} -n {namespace}\n\nLeft for you:\n{}",
+         seedbed status {name} -n {namespace}\n\nLeft for you:\n{}\n",
         to_do.concat()
-    )?)
+    );
+    print(out, &text)
+}
+
+fn print(out: &mut impl Write, text: &str) -> Result<()> {
+    Ok(out.write_all(for_stdout(printable(text)).as_bytes())?)
 }
 
 /// What to say at the end of a rescue. Without a `plan`, new certificates were enough.
