@@ -124,7 +124,6 @@ pub(super) async fn status(args: Status, out: &mut impl Write) -> Result<ExitCod
             let fleet = reader.fleet(namespace).await?;
             if let ([only], Some(namespace), true) =
                 (&fleet.clusters[..], namespace, is_for_a_person)
-                && fleet.overviews().len() == 1
                 && fleet.unreadable.is_empty()
             {
                 return Box::pin(named(
@@ -190,11 +189,14 @@ fn listed(fleet: &Fleet, namespace: Option<&str>) -> Answer {
     } else if io::stdout().is_terminal() {
         text = table::table(&overviews);
     } else {
-        for cluster in &fleet.clusters {
-            let overview = cluster.overview();
+        // By name, so that two runs can be compared line by line.
+        let mut by_name: Vec<_> = overviews.iter().collect();
+        by_name.sort_by_key(|one| (&one.title.namespace, &one.title.name));
+        for overview in by_name {
             text.push(&overview.headline());
             if overview.actions().next().is_some() {
-                text.push(&format!(" For details, {}.", cluster.view.see("status")));
+                let details = overview.cluster.view.see("status");
+                text.push(&format!(" For details, {details}."));
             }
             text.push("\n");
         }
