@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use clap::CommandFactory;
+use clap::{Command, CommandFactory};
 use seedbed::cli::Cli;
 
 use crate::generated;
@@ -25,16 +25,21 @@ fn the_reference_has_the_help_of_every_command() {
     });
     cli.build();
     let mut text = String::from(HEAD);
-    for command in cli.get_subcommands_mut() {
+    add_subcommands(&mut cli, "## seedbed", &mut text);
+    generated::check("docs/cli.md", &text);
+}
+
+fn add_subcommands(parent: &mut Command, heading: &str, text: &mut String) {
+    for command in parent.get_subcommands_mut() {
         let name = command.get_name().to_owned();
         if command.is_hide_set() || name == "help" {
             continue;
         }
-        writeln!(text, "\n## seedbed {name}\n\n```text").expect("a String");
+        writeln!(text, "\n{heading} {name}\n\n```text").expect("a String");
         for line in command.render_long_help().to_string().lines() {
             writeln!(text, "{}", line.trim_end()).expect("a String");
         }
-        text += "```\n";
+        *text += "```\n";
+        add_subcommands(command, &format!("#{heading} {name}"), text);
     }
-    generated::check("docs/cli.md", &text);
 }
