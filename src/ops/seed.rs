@@ -257,7 +257,7 @@ impl Seed {
             };
             let silent = || {
                 format!(
-                    "its operator to confirm the hold. It has to run on a Ready Node, watch this namespace, and have the release of this command{or_else}"
+                    "its operator has not confirmed the hold. It has to run on a Ready Node, watch this namespace, and have the release of this command{or_else}"
                 )
             };
             let said = conditions(object);

@@ -24,8 +24,7 @@ use crate::objects::kept::{self, Kept, Keyed};
 use crate::objects::names::{self, ANNOTATION_HOSTED_IN, ANNOTATION_MOVED_TO, ANNOTATION_MOVING};
 use crate::own_image::HasAgent;
 use crate::reporter::{say, step};
-
-const MOVING: (&str, &str) = (ANNOTATION_MOVING, "true");
+use crate::runtime::clock::Clock;
 
 /// The seed that has the cluster.
 #[derive(Clone, Copy)]
@@ -263,16 +262,19 @@ impl Transfer<'_> {
     async fn hold<K: Movable>(&self, exists: bool) -> Result<K> {
         let (name, target) = (&self.name, self.target);
         say(name, &format!("preparing {target}"));
+        // A new value makes the operator confirm the hold again: an interrupted run may have emptied the status.
+        let now = Clock::system().now().to_string();
+        let moving = (ANNOTATION_MOVING, &*now);
         if exists {
-            target.annotate::<K>(name, MOVING, Run::Real).await?;
+            target.annotate::<K>(name, moving, Run::Real).await?;
         } else {
             let mut object = self.object::<K>()?;
             // An operator that does not know the annotation would begin a new cluster.
             object.pause();
-            (object.annotations_mut()).insert(MOVING.0.to_owned(), MOVING.1.to_owned());
+            (object.annotations_mut()).insert(ANNOTATION_MOVING.to_owned(), now.clone());
             target.put(&object, Run::Real).await?;
         }
-        hold_all(target, name, MOVING, Some(Reason::Moving), "").await
+        hold_all(target, name, moving, Some(Reason::Moving), "").await
     }
 
     /// Writes the capsule, and lifts the hold. Returns notes for the user. `usual` is the image that agents had by default when the

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Secret};
-use kube::api::{ObjectMeta, PostParams};
+use kube::api::{ObjectMeta, Patch, PatchParams, PostParams};
 use kube::{Api, ResourceExt};
 use seedbed::crd::{ControlPlane, EtcdCluster, NodePool};
 use serde_json::{Value, json};
@@ -157,6 +157,7 @@ fn a_cluster_whose_machines_are_off_moves_there_and_back_however_often_the_comma
         b.delete::<Secret>("files").await?;
 
         for round in 1.. {
+            ensure!(round < 40, "the move never ends");
             let mut command = user.seedbed(there);
             let mut child = command
                 .stdout(Stdio::null())
@@ -168,6 +169,13 @@ fn a_cluster_whose_machines_are_off_moves_there_and_back_however_often_the_comma
             }
             child.kill()?;
             child.wait()?;
+            // The command empties the status just before it lifts the hold, and a kill rarely falls in between.
+            let (api, params) = (b.api::<ControlPlane>(), PatchParams::default());
+            let arriving = api.get_opt("prod").await?;
+            if arriving.is_some_and(|it| it.annotations().contains_key("seedbed.dev/moving")) {
+                let empty = Patch::Merge(json!({"status": null}));
+                api.patch_status("prod", &params, &empty).await?;
+            }
         }
         let said = user.runs(there)?;
         ensure!(said.contains("already managed"), "{said}");
