@@ -82,7 +82,7 @@ pub fn take_back(cluster: &Cluster<'_>, meanwhile: impl FnOnce() -> Result<()>) 
         "{status:#}"
     );
     let said = stage.seedbed(&["status", name, "-n", NAMESPACE])?;
-    ensure!(said.contains("was taken back"), "{said}");
+    ensure!(said.contains("Taken back from Secret"), "{said}");
     tell(
         name,
         &format!("deleted, and Ready {took:.1} s after it was applied again"),
