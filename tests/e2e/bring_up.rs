@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
-use serde_json::Value;
+use serde_json::{Value, json};
 use testbed::machine::Machine;
 use testbed::stage::condition_of;
 use testbed::wait::block_until;
@@ -54,11 +54,14 @@ fn bring_up(stage: &MachineStage) -> Result<()> {
     worker::join(&cluster, &worker)?;
     tell(NAME, "a worker has joined by kubeadm");
     worker.power_off()?;
+    // Its Node would turn NotReady and change the status later, when the test expects no write.
+    cluster.kubectl_at(&machines[0], &["delete", "node", worker.name()])?;
     for machine in &machines {
         machine.wait_booted(MACHINES_LIMIT)?;
     }
 
     check_taints_return(&cluster, &machines)?;
+    wait_system_pods(&cluster, &machines[0])?;
     converged::settle(&cluster, &operator)?;
     converged::check_secrets_say_existing(&cluster, &machines, &booted_from)?;
     let operator = converged::check_no_writes(&cluster, &machines, operator)?;
@@ -66,6 +69,23 @@ fn bring_up(stage: &MachineStage) -> Result<()> {
     deletion::check(&cluster, &machines, &before)?;
     // Releases the Lease. The next test would wait 15 s until it expires.
     operator.process().stop()
+}
+
+/// Waits until the operator has spread the pods of CoreDNS, and the status has nothing more to say about system pods.
+fn wait_system_pods(cluster: &Cluster<'_>, through: &Machine) -> Result<()> {
+    block_until("system pods that stay", MACHINES_LIMIT, || {
+        let dns = ["pods", "-n", "kube-system", "-l", "k8s-app=kube-dns"];
+        let pods = cluster.list_at(through, &dns)?;
+        let are_ready = |pod: &Value| condition_of(pod, "Ready") == Some("True");
+        ensure!(pods.len() == 2 && pods.iter().all(are_ready), "DNS starts");
+        let node = |index: usize| &pods[index]["spec"]["nodeName"];
+        ensure!(node(0) != node(1), "DNS is all on {}", node(0));
+        let whole = |name, pods| json!({"name": name, "namespace": "kube-system", "desired": pods, "ready": pods});
+        let components = &cluster.status()?["components"];
+        let expected = json!([whole("kube-proxy", 3), whole("coredns", 2)]);
+        ensure!(*components == expected, "{components}");
+        Ok(())
+    })
 }
 
 /// Checks that the chart's Roles allow everything that the operator requests.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
+use serde_json::Value;
 use testbed::machine::Machine;
 use testbed::release::Replica;
 use testbed::stage::NAMESPACE;
@@ -13,6 +14,7 @@ use crate::audit::Request;
 use crate::cluster::Cluster;
 use crate::stage::{MACHINES_LIMIT, SEED_LIMIT, tell};
 use crate::user_data;
+use crate::watch::Watch;
 
 /// Reconciles of the ControlPlane without a write.
 const RECONCILES: u32 = 20;
@@ -34,6 +36,7 @@ pub fn check_no_writes(
     machines: &[Arc<Machine>],
     mut operator: Replica,
 ) -> Result<Replica> {
+    let watch = Watch::begin(cluster.stage, "seedbed.dev", "v1alpha1", "ControlPlane")?;
     let seed = cluster.seed_writes()?.len();
     let workload = cluster.workload_requests(machines)?;
     ensure!(
@@ -57,10 +60,14 @@ pub fn check_no_writes(
         }
     }
     let writes = cluster.seed_writes()?;
+    let versions = watch.versions_of(&cluster.name);
+    let change =
+        |pair: &[Value]| json_patch::diff(&pair[0]["status"], &pair[1]["status"]).to_string();
     ensure!(
         writes.len() == seed,
-        "written in the seed: {:#?}",
-        &writes[seed..]
+        "written in the seed: {:#?}\nchanges of the status: {:#?}",
+        &writes[seed..],
+        versions.windows(2).map(change).collect::<Vec<_>>()
     );
     let requests = cluster.workload_requests(machines)?;
     ensure!(
