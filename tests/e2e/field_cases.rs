@@ -5,7 +5,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use testbed::machine::Machine;
 use testbed::progress;
-use testbed::stage::condition_of;
+use testbed::stage::{NAMESPACE, condition_of};
 use testbed::wait::block_until;
 
 use crate::membership::with_machines;
@@ -34,8 +34,13 @@ fn advised(stage: &MachineStage) -> Result<()> {
         ensure!(status.contains(advice), "no {advice} in: {status}");
     }
 
+    // The port of a listed machine cannot change, and nothing has been published.
+    stage.kubectl(&["-n", NAMESPACE, "delete", "controlplane", NAME])?;
     let instead = json!([{"name": "authentication-config", "value": AUTHENTICATION}]);
-    stage.apply_with(NAME, |object| with_arguments(object, &instead))?;
+    stage.apply_with(NAME, |object| {
+        with_arguments(object, &instead);
+        object["spec"]["machines"][0]["bindPort"] = json!(PORT);
+    })?;
     let machines = cluster.machines()?;
     let machine = machines.first().context("no machine")?;
     machine.boot()?;
@@ -57,13 +62,12 @@ fn advised(stage: &MachineStage) -> Result<()> {
     operator.process().stop()
 }
 
-/// One machine of profile Kubeadm that listens on [`PORT`], with these arguments of its API server.
+/// One machine of profile Kubeadm, with these arguments of its API server.
 fn with_arguments(object: &mut Value, arguments: &Value) {
     with_machines(object, 1, 1);
     let spec = &mut object["spec"];
     spec["profile"] = json!("Kubeadm");
     spec["endpoint"]["port"] = json!(6443);
-    spec["machines"][0]["bindPort"] = json!(PORT);
     spec["apiServer"] = json!({
         "extraArgs": arguments,
         "extraVolumes": [{"name": "probes-only", "hostPath": AUTHENTICATION, "mountPath": AUTHENTICATION}],
