@@ -188,6 +188,9 @@ fn another_seed_adopts_backs_up_renews_and_replaces_a_member() {
 
         outside("echo server-3 | seedbed reset prod server-3 -n clusters --return")?;
         outside("seedbed deliver prod server-3 -n clusters --yes")?;
+        // This cluster has no network plugin that would write its settings again.
+        site.servers.servers[2]
+            .shell_output("cp /var/lib/seedbed-replaced/etc/cni/net.d/* /etc/cni/net.d")?;
         block_until("the new member", MACHINES_LIMIT, || {
             let counts = outside(&format!(
                 "kubectl -n clusters get {CONTROL_PLANE} -o 'jsonpath={{.status.readyMachines}} {{.status.etcdMembers}}'"
