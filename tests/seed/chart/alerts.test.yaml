@@ -33,7 +33,7 @@ tests:
   - {series: 'seedbed_object_condition{JOB,namespace="team",name="rollout",type="Stalled",status="True",reason="RolloutFailed"}', values: 1x60}
   - {series: 'seedbed_object_condition{JOB,namespace="team",name="spec",type="Stalled",status="True",reason="InvalidSpec"}', values: 1x60}
 
-  # 15 and 13 days, 181 and 179 days.
+  # 15 and 13 days, 366 and 364 days.
   - {series: 'seedbed_object_cert_not_after_seconds{JOB,namespace="team",name="whole"}', values: 1296000x60}
   - {series: 'seedbed_object_cert_not_after_seconds{JOB,namespace="team",name="leaf"}', values: 1123200x60}
   - {series: 'seedbed_object_ca_not_after_seconds{JOB,namespace="team",name="whole"}', values: 31622400x60}
