@@ -20,7 +20,7 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::api::ListParams;
 use kube::core::PartialObjectMeta;
 use kube::{Api, Client, ResourceExt};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use self::operator::{Operator, lease_of};
 use self::overview::{Cluster, Fleet};
@@ -135,7 +135,7 @@ pub(super) async fn status(args: Status, out: &mut impl Write) -> Result<ExitCod
             }
             match fleet.is_empty() && is_final_text {
                 true => Err(nothing_in(namespace).into()),
-                false => Ok(listed(&fleet, namespace)),
+                false => Ok(listed(&fleet, namespace, is_final_text)),
             }
         }
     };
@@ -181,7 +181,7 @@ pub(super) fn nothing_in(namespace: Option<&str>) -> String {
     }
 }
 
-fn listed(fleet: &Fleet, namespace: Option<&str>) -> Answer {
+fn listed(fleet: &Fleet, namespace: Option<&str>, is_final_text: bool) -> Answer {
     let overviews = fleet.overviews();
     let mut text = Text::default();
     if fleet.is_empty() {
@@ -206,12 +206,13 @@ fn listed(fleet: &Fleet, namespace: Option<&str>) -> Answer {
     }
     let worst = overviews.iter().map(|one| one.exit_code).max();
     let worst = worst.filter(|_| fleet.unreadable.is_empty());
-    let data = json!({"items": overviews, "unreadable": fleet.unreadable});
-    let mut answer = Answer::new(
-        text,
-        data,
-        worst.unwrap_or(Outcome::ActionNeeded.exit_code()),
-    );
+    let code = worst.unwrap_or(Outcome::ActionNeeded.exit_code());
+    let mut answer = Answer::new(text, Value::Null, code);
+    // The rest would not be printed, and takes long for a large fleet.
+    if is_final_text {
+        return answer;
+    }
+    answer.data = json!({"items": overviews, "unreadable": fleet.unreadable});
     if !io::stdout().is_terminal() {
         answer.progress = fleet.clusters.iter().map(Cluster::progress_lines).collect();
     }
