@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use terminal_size::{Height, Width, terminal_size_of};
 
-use super::wrap::for_stdout;
+use super::wrap::{for_stdout, plain_for_stdout};
 use super::{printable, told};
 use crate::domain::is_invisible;
 use crate::runtime::clock::Clock;
@@ -140,7 +140,7 @@ impl Answer {
     }
 
     fn progress(&self) -> String {
-        for_stdout(printable(&self.progress))
+        plain_for_stdout(&self.progress)
     }
 }
 

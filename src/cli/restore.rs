@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::args::SiteArgs;
-use super::wrap::for_stdout;
-use super::{printable, seed};
+use super::seed;
+use super::wrap::plain_for_stdout;
 use crate::crd::{RestorePlan, RestoreRole};
 use crate::deliver::Options;
 use crate::ops::rescue::{self, Request};
@@ -97,7 +97,7 @@ pub(super) async fn restore(args: Restore, out: &mut impl Write) -> Result<()> {
 }
 
 fn print(out: &mut impl Write, text: &str) -> Result<()> {
-    Ok(out.write_all(for_stdout(printable(text)).as_bytes())?)
+    Ok(out.write_all(plain_for_stdout(text).as_bytes())?)
 }
 
 /// What to say at the end of a rescue. Without a `plan`, new certificates were enough.

@@ -5,10 +5,17 @@ use std::io;
 use console::measure_text_width;
 use terminal_size::{Width, terminal_size_of};
 
+use super::printable;
+
 /// A command is never broken, so that it can be copied.
 const PROGRAMS: [&str; 6] = ["seedbed", "kubectl", "etcdctl", "journalctl", "ssh", "sudo"];
 /// Text that begins further right than this is a column of a table, and leaves no room for more lines.
 const DEEPEST: usize = 24;
+
+/// As [`for_stdout`], for text without colours that others may have written.
+pub(super) fn plain_for_stdout(text: &str) -> String {
+    for_stdout(printable(text))
+}
 
 /// The text for standard output. A pipe gets whole lines.
 pub(super) fn for_stdout(text: String) -> String {
