@@ -3,9 +3,16 @@
 use std::cell::RefCell;
 use std::error::Error;
 use std::io;
+use std::pin::pin;
 use std::rc::Rc;
+use std::time::Duration;
+
+use tokio::time::timeout;
 
 use crate::domain::untrusted;
+
+/// A wait that is over sooner is not worth a line.
+pub(crate) const QUIET: Duration = Duration::from_secs(2);
 
 /// Whoever runs a command.
 pub trait Reporter {
@@ -62,6 +69,17 @@ impl Drop for Progress<'_> {
     }
 }
 
+/// Shows `step` while `work` runs, unless that is quick.
+pub(crate) async fn show_if_slow<T>(about: &str, step: &str, work: impl Future<Output = T>) -> T {
+    let mut work = pin!(work);
+    if let Ok(done) = timeout(QUIET, &mut work).await {
+        return done;
+    }
+    let progress = Progress(about);
+    progress.show(step);
+    work.await
+}
+
 /// Takes one step of a command. Each looks at what is there first, so a command that ends after any of them can be run again.
 pub(crate) async fn step<T>(
     name: &str,
@@ -104,4 +122,40 @@ fn ask(question: &str) -> Result<String, String> {
         .transpose()
         .map_err(|error| format!("cannot read the answer: {error}"));
     Ok(answer?.unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[derive(Default)]
+    struct Lines(RefCell<Vec<String>>);
+
+    impl Reporter for Lines {
+        fn say(&self, about: &str, text: &str) {
+            self.0.borrow_mut().push(format!("{about}: {text}"));
+        }
+
+        fn ask(&self, _: &str) -> io::Result<String> {
+            Ok(String::new())
+        }
+
+        fn is_attended(&self) -> bool {
+            false
+        }
+
+        fn finished(&self, _: &str) -> bool {
+            true
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_slow_work_gets_a_line() {
+        let lines = Rc::new(Lines::default());
+        install(lines.clone());
+        for (about, time) in [("quick", QUIET / 2), ("slow", QUIET * 2)] {
+            show_if_slow(about, "waiting", tokio::time::sleep(time)).await;
+        }
+        assert_eq!(*lines.0.borrow(), ["slow: waiting"]);
+    }
 }

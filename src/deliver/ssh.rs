@@ -3,7 +3,6 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,17 +11,13 @@ use bytes::Bytes;
 use futures::future::join_all;
 use futures::stream::BoxStream;
 use kube::Client;
-use tokio::time::timeout;
 
 use super::Host;
 use crate::controllers::{Dialer, Server};
 use crate::domain::HostPort;
 use crate::pki::KeyPair;
-use crate::reporter::Progress;
+use crate::reporter::show_if_slow;
 use crate::workload::ClientError;
-
-/// A login that takes longer gets a line of progress. A machine that is off takes half a minute.
-const SLOW_LOGIN: Duration = Duration::from_secs(3);
 
 /// How long one script may take, with what it waits for.
 pub(super) const LONGEST: Duration = Duration::from_secs(30 * 60);
@@ -124,12 +119,7 @@ impl Ssh {
         let new = hosts.filter(|host| !self.has_tried(&host.destination));
         let names: BTreeMap<&str, &str> = new.map(|it| (&*it.destination, &*it.name)).collect();
         let logins = names.iter().map(async |(destination, name)| {
-            let mut login = pin!(self.log_in(destination, false));
-            if timeout(SLOW_LOGIN, &mut login).await.is_err() {
-                let progress = Progress(name);
-                progress.show("waiting for SSH");
-                let _ = login.await;
-            }
+            show_if_slow(name, "waiting for SSH", self.log_in(destination, false)).await
         });
         join_all(logins).await;
         for destination in names.keys() {

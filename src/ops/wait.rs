@@ -8,14 +8,12 @@ use tokio::time::{sleep, timeout};
 use crate::conditions::{READY, STALLED, is_true};
 use crate::crd::{ControlPlane, ControlPlaneStatus};
 use crate::deliver::trouble::Cause;
-use crate::reporter::Progress;
+use crate::reporter::{Progress, QUIET};
 use crate::runtime::clock::Clock;
 
 const PAUSE: Duration = Duration::from_millis(300);
 /// How long an object may be refused. Its kind may only just have been defined.
 const BLOCKED: Duration = Duration::from_secs(40);
-/// A wait that is over sooner is not worth a line.
-const QUIET: Duration = Duration::from_secs(2);
 /// How long a wait lasts before its cause is looked for, and between two looks.
 const LOOK: Duration = Duration::from_secs(20);
 
