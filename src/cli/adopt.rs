@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::args::SshConfig;
+use super::wrap::plain_for_stdout;
 use crate::deliver::Options;
 use crate::ops::adopt::{self, Look, Request};
 #[doc(hidden)]
@@ -107,7 +108,7 @@ pub(super) async fn adopt(args: Adopt, out: &mut impl Write) -> Result<()> {
     } else {
         Box::pin(adopt::take_over(&request, manifest, &ssh)).await?
     };
-    Ok(write!(out, "{}", super::printable(&said))?)
+    Ok(write!(out, "{}", plain_for_stdout(&said))?)
 }
 
 impl Adopt {

@@ -13,8 +13,10 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
 use super::args::{SiteArgs, SshConfig, StoreArgs};
+use super::reason;
 use super::seed::{self, Owner};
-use super::{printable, reason};
+use super::status::overview::span;
+use super::wrap::plain_for_stdout;
 use crate::backup::{self, Cause, File, LATEST, Manifest, Store};
 use crate::controllers::backups::{in_words, why_idle};
 use crate::crd::{ControlPlane, EtcdCluster};
@@ -27,6 +29,7 @@ use crate::ops::inventory::Inventory;
 use crate::ops::wait::{Wait, Waiter};
 use crate::ops::{backups, identity};
 use crate::pki::{Ca, secret_names};
+use crate::runtime::clock::Clock;
 
 /// Longest wait for the operator to read a change.
 const PASSING_ON: Duration = Duration::from_secs(60);
@@ -132,7 +135,7 @@ pub(super) async fn backup(args: Backup, out: &mut impl Write) -> Result<(), Box
             download(&chosen, &chosen.ssh.open()?, &output).await?
         }
     };
-    Ok(writeln!(out, "{}", printable(&text))?)
+    Ok(writeln!(out, "{}", plain_for_stdout(&text))?)
 }
 
 /// The EtcdCluster that has the data, and the machines of its members.
@@ -317,13 +320,14 @@ async fn list(store: &Store) -> Result<String, Box<dyn Error>> {
     if entries.is_empty() {
         return Ok(format!("There is no backup in {}.", store.location()));
     }
-    let row = |[name, time, revision, size, version, cause]: [&str; 6]| {
-        format!("{name:24}  {time:20}  {revision:>12}  {size:>10}  {version:7}  {cause}")
+    let row = |[name, age, revision, size, version, cause]: [&str; 6]| {
+        format!("{name:24}  {age:7}  {revision:>12}  {size:>10}  {version:7}  {cause}")
     };
+    let now = Clock::system().now();
     let rows = entries.iter().map(|(name, entry)| match entry {
         Ok(manifest) => row([
             &name.to_string(),
-            &rfc3339(manifest.time()),
+            &span(now, manifest.time()),
             &manifest.origin.revision.to_string(),
             &in_words(manifest.bytes()),
             &manifest.origin.etcd_version,
@@ -331,7 +335,7 @@ async fn list(store: &Store) -> Result<String, Box<dyn Error>> {
         ]),
         Err(damage) => format!("{name}  {damage}"),
     });
-    let head = row(["BACKUP", "TIME", "REVISION", "SIZE", "ETCD", "CAUSE"]);
+    let head = row(["BACKUP", "AGE", "REVISION", "SIZE", "ETCD", "CAUSE"]);
     Ok([head]
         .into_iter()
         .chain(rows)

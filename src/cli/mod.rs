@@ -144,7 +144,11 @@ pub fn run() -> ExitCode {
                 tracing::error!(%error, "stopped");
             } else {
                 // If this fails, there is no other way to report it.
-                let _ = writeln!(io::stderr(), "seedbed: {error}");
+                let _ = writeln!(
+                    io::stderr(),
+                    "{}",
+                    wrap::for_stderr(format!("seedbed: {error}"))
+                );
             }
             failure
         }

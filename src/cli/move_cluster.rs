@@ -7,7 +7,8 @@ use clap::builder::Resettable;
 use clap::{ArgGroup, Args, Id};
 
 use super::args::{SshConfig, StoreArgs};
-use super::{manifest, printable};
+use super::manifest;
+use super::wrap::plain_for_stdout;
 use crate::backup::LATEST;
 use crate::capsule::Capsule;
 use crate::crd::EtcdCluster;
@@ -111,7 +112,7 @@ pub(super) async fn move_cluster(args: Move, out: &mut impl Write) -> Result<()>
     } else {
         Box::pin(from_stored(&args, here)).await?
     };
-    Ok(write!(out, "{}", printable(&said))?)
+    Ok(write!(out, "{}", plain_for_stdout(&said))?)
 }
 
 async fn from_stored(args: &Move, mut target: Seed) -> Result<String> {

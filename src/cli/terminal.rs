@@ -8,10 +8,13 @@ use std::time::Duration;
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use zeroize::Zeroizing;
 
+use super::wrap::for_stderr;
 use crate::ops::printable;
 use crate::reporter::Reporter;
 
-const LINE: &str = "{spinner} {elapsed:>3} {prefix:.bold}: {wide_msg}";
+const LINE: &str = "{spinner} {elapsed:>3} {prefix:.bold}:{msg}";
+/// As wide as what [`LINE`] has before its prefix.
+const MARGIN: &str = "      ";
 
 #[derive(Default)]
 pub(super) struct Terminal {
@@ -42,10 +45,9 @@ impl Reporter for Terminal {
     }
 
     fn say(&self, about: &str, text: &str) {
+        let text = for_stderr(format!("{about}: {text}"));
         // Nobody may be reading any more, which must not end what is under way.
-        let _ = self
-            .live
-            .suspend(|| writeln!(io::stderr(), "{about}: {text}"));
+        let _ = self.live.suspend(|| writeln!(io::stderr(), "{text}"));
     }
 
     fn show(&self, about: &str, step: Option<&str>) {
@@ -66,17 +68,21 @@ impl Reporter for Terminal {
                     .with_prefix(about.to_owned()),
             )
         });
+        // A long step takes more rows: its end is often the cause, or a command.
+        let head = format!("{MARGIN}{about}:");
+        let rows = for_stderr(format!("{head} {step}"));
+        let message = rows.strip_prefix(&head).unwrap_or(step);
         if !self.live.is_hidden() {
             line.enable_steady_tick(Duration::from_millis(200));
-        } else if line.message() != step {
+        } else if line.message() != message {
             self.say(about, step);
         }
-        line.set_message(step.to_owned());
+        line.set_message(message.to_owned());
     }
 
     fn ask(&self, question: &str) -> io::Result<String> {
         self.live.suspend(|| {
-            write!(io::stderr(), "{} ", printable(question))?;
+            write!(io::stderr(), "{} ", for_stderr(printable(question)))?;
             let mut answer = String::new();
             io::stdin().lock().take(1024).read_line(&mut answer)?;
             Ok(answer.trim().to_owned())

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::args::{Files, SiteArgs};
+use super::wrap::plain_for_stdout;
 use crate::deliver::Options;
 use crate::ops::Result;
 use crate::ops::identity::Recipient;
@@ -65,5 +66,6 @@ pub(super) async fn up(args: Up, out: &mut impl Write) -> Result<()> {
             "All checks have passed. Nothing was changed."
         )?);
     }
-    Ok(write!(out, "{}", site.state.summary(site.name()))?)
+    let summary = site.state.summary(site.name());
+    Ok(write!(out, "{}", plain_for_stdout(&summary))?)
 }

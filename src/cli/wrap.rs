@@ -3,12 +3,20 @@
 use std::io;
 
 use console::measure_text_width;
-use terminal_size::{Width, terminal_size_of};
+use terminal_size::{Height, Width, terminal_size_of};
 
 use super::printable;
 
 /// A command is never broken, so that it can be copied.
-const PROGRAMS: [&str; 6] = ["seedbed", "kubectl", "etcdctl", "journalctl", "ssh", "sudo"];
+const PROGRAMS: [&str; 7] = [
+    "seedbed",
+    "kubectl",
+    "etcdctl",
+    "journalctl",
+    "ssh",
+    "sudo",
+    "export",
+];
 /// Text that begins further right than this is a column of a table, and leaves no room for more lines.
 const DEEPEST: usize = 24;
 
@@ -19,7 +27,16 @@ pub(super) fn plain_for_stdout(text: &str) -> String {
 
 /// The text for standard output. A pipe gets whole lines.
 pub(super) fn for_stdout(text: String) -> String {
-    match terminal_size_of(io::stdout()) {
+    fitting(terminal_size_of(io::stdout()), text)
+}
+
+/// The same for standard error.
+pub(super) fn for_stderr(text: String) -> String {
+    fitting(terminal_size_of(io::stderr()), text)
+}
+
+fn fitting(terminal: Option<(Width, Height)>, text: String) -> String {
+    match terminal {
         Some((Width(columns), _)) => wrapped(&text, columns.into()),
         None => text,
     }
@@ -69,7 +86,8 @@ fn words(text: &str) -> Vec<String> {
             _ => words.push(word.to_owned()),
         }
         let word = word.trim_end().trim_start_matches(['`', '(']);
-        is_command = (is_command || PROGRAMS.contains(&word)) && !word.ends_with(['.', ';']);
+        is_command =
+            (is_command || PROGRAMS.contains(&word)) && !word.ends_with(['.', ',', ';', '`']);
     }
     words
 }
@@ -91,6 +109,8 @@ mod tests {
         let text = "To approve, run kubectl -n clusters annotate prod a=b. Then wait.";
         let expected = "To approve, run\nkubectl -n clusters annotate prod a=b.\nThen wait.";
         assert_eq!(wrapped(text, 20), expected);
+        let text = "`seedbed status -A` lists all";
+        assert_eq!(wrapped(text, 10), "`seedbed status -A`\nlists all");
     }
 
     #[test]
