@@ -1,5 +1,6 @@
 //! Prints the answer of a command as text, JSON or YAML: once, or again whenever it changes.
 
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::fmt::{self, Write as _};
 use std::io::{self, IsTerminal, Write};
@@ -23,8 +24,10 @@ use crate::yaml::to_yaml;
 const PAUSE: Duration = Duration::from_secs(1);
 /// A watch pauses this many times as long as its last read took, to spare a seed with a large fleet.
 const RESTRAINT: u32 = 4;
-/// Moves the cursor to the top, and erases the screen.
-const CLEAR: &str = "\x1b[H\x1b[J";
+/// A screen is written over. Were it erased first, tmux would keep a copy of each in its history.
+const TO_THE_TOP: &str = "\x1b[H";
+const ERASE_REST_OF_LINE: &str = "\x1b[K";
+const ERASE_REST: &str = "\x1b[J";
 
 /// How urgently something needs a person, the most urgent first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -194,7 +197,7 @@ impl Output {
             return self.print(&found?, out);
         }
         let clock = Clock::system();
-        let (mut shown, mut pause) = (None, PAUSE);
+        let (mut shown, mut last_text, mut pause) = (None, String::new(), PAUSE);
         loop {
             // Not by the text, whose ages change all the time.
             let state = found.as_ref().map(|answer| answer.data.clone());
@@ -203,10 +206,12 @@ impl Output {
             match &found {
                 Ok(answer) if is_redrawn => {
                     let frame = self.written(answer)? + "\n" + &answer.progress();
-                    write!(out, "{CLEAR}{}", fitted(&frame, screen_size()))?;
+                    let frame = fitted(&frame, screen_size());
+                    let frame = frame.replace('\n', &format!("{ERASE_REST_OF_LINE}\n"));
+                    write!(out, "{TO_THE_TOP}{frame}{ERASE_REST}")?;
                 }
                 _ if state == shown => {}
-                Ok(answer) => write!(out, "{}", self.update(answer)?)?,
+                Ok(answer) => write!(out, "{}", self.update(answer, &mut last_text)?)?,
                 Err(error) => writeln!(io::stderr(), "seedbed: {} (retrying)", told(&**error))?,
             }
             out.flush()?;
@@ -224,14 +229,23 @@ impl Output {
     }
 
     /// One of many answers in a stream.
-    fn update(&self, answer: &Answer) -> Result<String, Box<dyn Error>> {
+    fn update(&self, answer: &Answer, last_text: &mut String) -> Result<String, Box<dyn Error>> {
         let written = self.written(answer)?;
         Ok(match self.output {
-            None => format!("{written}{}\n", answer.progress()),
+            None => {
+                let before = std::mem::replace(last_text, written + &answer.progress());
+                new_lines(last_text, &before)
+            }
             Some(Format::Json) => written,
             Some(Format::Yaml) => format!("---\n{written}"),
         })
     }
+}
+
+fn new_lines(text: &str, before: &str) -> String {
+    let known: BTreeSet<&str> = before.split_inclusive('\n').collect();
+    let lines = text.split_inclusive('\n');
+    lines.filter(|line| !known.contains(line)).collect()
 }
 
 /// Whether standard output is a terminal that knows escape sequences.

@@ -356,11 +356,12 @@ fn a_watch_follows_a_rollout() {
             printed.matches("1 of 3 machines updated").count() == 1,
             "only changes: {printed}"
         );
-        let screen = watches[2].prints("2 of 3 machines updated")?;
         ensure!(
-            screen.matches("\x1b[H\x1b[J").count() > 1,
-            "redrawn: {screen:?}"
+            printed.matches("Machines: 3 of 3 ready").count() == 1,
+            "a line that stays the same is not repeated: {printed}"
         );
+        let screen = watches[2].prints("2 of 3 machines updated")?;
+        ensure!(screen.matches("\x1b[H").count() > 1, "redrawn: {screen:?}");
         let printed = stream.prints("\"Healthy\"")?;
         let mut documents = serde_json::Deserializer::from_str(&printed).into_iter::<Value>();
         let first = documents.next().context("a document")??;
