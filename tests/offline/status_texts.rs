@@ -52,6 +52,26 @@ fn after_a_restore_machines_do_not_boot_in_any_order() {
         json!([{"time": NOW, "step": "found cluster 66623ae8ce71abc8", "because": "a restore"}]);
     let next = verdict(&state.view()).next;
     assert!(next.ends_with("one at a time"), "{next}");
+    let act = verdict(&state.view()).act;
+    assert!(act.starts_with("turn on cp-1"), "{act}");
+}
+
+#[test]
+fn a_healthy_cluster_does_not_hide_its_rotation() {
+    let mut state = State::ready();
+    state.control_plane["status"]["certificates"]["rotation"] =
+        json!({"phase": "Trusting", "keys": ["AgentCA"], "message": "waiting for the workers"});
+    let text = render(&state.view());
+    assert!(text.contains("being rotated: step 1 of 3"), "{text}");
+}
+
+#[test]
+fn a_machine_that_is_still_needed_is_no_spare() {
+    let mut state = State::ready();
+    state.control_plane["status"]["machines"][2]["spare"] = json!(true);
+    let text = render(&state.view());
+    assert!(text.contains("cp-3: has not joined"), "{text}");
+    assert!(!text.contains("spare"), "{text}");
 }
 
 /// Whoever may write a status could otherwise have commands run by those who read it.
@@ -159,6 +179,10 @@ fn moving_the_leader_is_part_of_a_rollout() {
     let plan = json!({"hash": "0123456789abcdef", "strategy": "InPlace", "class": "AllPods", "machines": []});
     state.control_plane["status"]["rollout"] = json!({"phase": "Rolling", "plan": plan});
     assert_eq!(verdict(&state.view()).is, "rolling out a change");
+    state.control_plane["status"]["rollout"]["phase"] = json!("Held");
+    assert_eq!(verdict(&state.view()).is, "rolling out a change");
+    state.control_plane["spec"]["replicas"] = json!(5);
+    assert_eq!(verdict(&state.view()).is, "changing its members");
 }
 
 #[test]

@@ -12,6 +12,7 @@ use crate::crd::{MachineConfigFormat, MachineStatus, MemberStatus};
 use crate::domain::NodeName;
 use crate::objects::ledger::is_restored;
 use crate::objects::names;
+use crate::ops::rotate;
 use crate::pki::secret_names;
 use crate::report::control_plane::{Report, View, summary};
 use crate::report::etcd_cluster::Health;
@@ -56,7 +57,11 @@ fn line(view: &View, summary: &Summary, concerns: &[String]) -> String {
         .chain(concerns.iter().map(String::as_str))
         .collect();
     let (name, Summary { is, next, act, .. }) = (view.name(), summary);
+    let status = view.control_plane.status.as_ref();
     match (summary.phase, &*actions.join("; ")) {
+        (Phase::Ready, "") if status.and_then(rotate::under_way).is_some() => {
+            format!("{name} is healthy, and its keys are being rotated: {next}.")
+        }
         (Phase::Ready, "") => format!("{name} is healthy."),
         (Phase::Ready, act) => {
             format!("{name} is running, but needs attention. Action needed: {act}.")
@@ -285,11 +290,17 @@ fn member(member: &MemberStatus) -> Item {
 fn machines(view: &View, report: &Report<'_>) -> Item {
     let replicas = view.control_plane.spec.replicas;
     let mut text = format!("Machines: {} of {replicas} ready", report.ready_machines);
-    if report.spares > 0 {
+    let unready = report.unready_machines.iter().copied();
+    let mut below: Vec<Item> = unready.map(machine).collect();
+    let serving = report.ready_machines + report.unready_machines.len();
+    // After a restore, and while a cluster grows, machines get their members one at a time. They may well be off.
+    if i32::try_from(serving).is_ok_and(|serving| serving < replicas) {
+        let all = view.control_plane.status.iter().flat_map(|it| &it.machines);
+        let waiting = all.filter(|one| one.spare == Some(true));
+        below.extend(waiting.map(|one| Item::leaf(format!("{}: has not joined", one.name))));
+    } else if report.spares > 0 {
         text += &format!(", {} spare", report.spares);
     }
-    let unready = report.unready_machines.iter().copied();
-    let below = unready.map(machine).collect();
     Item { text, below }
 }
 

@@ -111,7 +111,14 @@ impl View {
 
     fn changes_in_place(&self) -> bool {
         let rollout = self.status().and_then(|status| status.rollout.as_ref());
-        let rollout = rollout.filter(|rollout| rollout.phase == RolloutPhase::Rolling);
+        // Members may really change while a rollout is held.
+        let replicas = usize::try_from(self.control_plane.spec.replicas).ok();
+        let voters = self.etcd_status().map(|etcd| Health::of(etcd).voters);
+        let is_complete = voters == replicas && Some(self.members().len()) == replicas;
+        let rollout = rollout.filter(|rollout| match rollout.phase {
+            RolloutPhase::Held => is_complete,
+            phase => phase == RolloutPhase::Rolling,
+        });
         rollout.and_then(|rollout| rollout.plan.as_ref()?.strategy)
             == Some(RolloutStrategy::InPlace)
     }
@@ -132,9 +139,13 @@ impl View {
     fn boot(&self) -> Option<String> {
         let unbooted = joined(self.unbooted())?;
         let config = self.control_plane.spec.machine_config.as_ref();
-        Some(match config.and_then(|config| config.format) {
+        let anew = match config.and_then(|config| config.format) {
             Some(MachineConfigFormat::Script) => format!("set up {unbooted} over SSH"),
             _ => format!("boot {unbooted} with Seedbed's user data"),
+        };
+        Some(match is_restored(self.etcd_cluster()) {
+            true => format!("turn on {unbooted} if it still has its disk, or else {anew}"),
+            false => anew,
         })
     }
 }
@@ -481,7 +492,7 @@ fn changing(view: &View) -> Summary {
             // The window does not tell whether pods or the kubelet restart, or the machine reboots.
             Some(_) => says(
                 &format!("changing {machine} in place"),
-                "the other machines follow, one after the other",
+                "any others follow, one at a time",
                 &watch,
             ),
             None => says(
