@@ -55,6 +55,16 @@ impl Diagnosis {
         let is_foreign = |one: &Machine| matches!(one.state, State::Foreign);
         let expired = survey.expired_on().join(", ");
         let have_expired = format!("certificates have expired on {expired}");
+        let stopped = survey.servers().filter(|one| {
+            one.own()
+                .is_some_and(|facts| facts.is("data") && !facts.is("kubelet-runs"))
+        });
+        let stopped: Vec<&str> = stopped.map(|one| &*one.host.name).collect();
+        let start_kubelets = format!(
+            "start the kubelet on {}: sudo systemctl start kubelet. If the quorum does not return, turn off the lost \
+             machines and go on without them: {{restore}}",
+            stopped.join(", ")
+        );
         let (finding, problem, next) = if survey.own_servers().next().is_none()
             && survey.servers().any(is_foreign)
         {
@@ -99,8 +109,12 @@ impl Diagnosis {
                 next,
             )
         } else if survey.own_servers().any(|facts| facts.is("data")) {
-            let next =
-                "bring the lost machines back with their disks, or go on without them: {restore}";
+            let next = match stopped.is_empty() {
+                true => {
+                    "bring the lost machines back with their disks, or go on without them: {restore}"
+                }
+                false => &*start_kubelets,
+            };
             (Finding::LostQuorum, "etcd has lost its quorum", next)
         } else {
             (
@@ -249,6 +263,19 @@ mod tests {
 
     fn finding(states: [State; 3], has_api: bool) -> Finding {
         Diagnosis::of(&survey(states), has_api).finding
+    }
+
+    #[test]
+    fn a_kubelet_that_is_down_is_started_before_anything_is_restored() {
+        let next = |other: State| {
+            let alone = own(&["@data yes", "@kubelet-runs yes", LIST]);
+            let off = State::Unreachable(String::new());
+            Diagnosis::of(&survey([alone, other, off]), false).next
+        };
+        assert!(next(own(&["@data yes"])).starts_with("start the kubelet on "));
+        assert!(
+            next(State::Unreachable(String::new())).starts_with("bring the lost machines back")
+        );
     }
 
     #[test]
