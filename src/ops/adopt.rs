@@ -36,7 +36,10 @@ use super::Result;
 use super::identity::Recipient;
 use super::manifest::Manifest;
 use crate::deliver::{Options, Ssh};
+use crate::reporter::{say, show_if_slow};
 use crate::runtime::clock::Clock;
+
+const COMPARING: &str = "comparing the cluster with the manifest";
 
 /// Where to look for a cluster, and what to call it.
 pub(crate) struct Look<'a> {
@@ -78,7 +81,7 @@ pub(crate) async fn look(
         }
         examine(&mut draft.manifest()?, &survey, workload.as_ref()).await
     };
-    match reviewed.await {
+    match show_if_slow(args.name, COMPARING, reviewed).await {
         Ok(review) => findings = review.findings,
         Err(error) => findings.obstacle("the manifest", super::told(&*error)),
     }
@@ -86,7 +89,7 @@ pub(crate) async fn look(
     findings.notes.splice(..0, draft.notes);
     findings.tell()?;
     let next = "nothing was changed. Review the manifest, and then run: seedbed adopt -f FILE";
-    crate::reporter::say(args.name, next);
+    say(args.name, next);
     Ok(())
 }
 

@@ -19,7 +19,7 @@ use crate::machine::{KUBELET_FILES, NodeFile};
 use crate::ops::inventory::Inventory;
 use crate::ops::manifest::Manifest;
 use crate::ops::{connect, told};
-use crate::reporter::say;
+use crate::reporter::{say, show_if_slow};
 
 const READ: &str = include_str!("read.sh");
 const LOOK: &str = concat!(include_str!("look.sh"), include_str!("read.sh"));
@@ -140,9 +140,14 @@ impl Survey {
                 .await
                 .map_err(|error| failed(told(&error)))?;
             asked.push(async move {
-                let found = read(&session, destination, paths)
-                    .await
-                    .map_err(|error| failed(told(&*error)))?;
+                let about = name.as_ref().unwrap_or(destination);
+                let found = show_if_slow(
+                    about,
+                    "reading its files",
+                    read(&session, destination, paths),
+                )
+                .await
+                .map_err(|error| failed(told(&*error)))?;
                 match name.as_ref().is_none_or(|name| *name == found.name) {
                     true => Ok((found, session)),
                     false => Err(failed(format!(

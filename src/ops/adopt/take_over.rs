@@ -12,7 +12,7 @@ use super::capsule::capsule;
 use super::review::{Review, Work};
 use super::revive::revive;
 use super::survey::{Survey, calls, inventories};
-use super::{Request, Result, examine, marks, obstacles};
+use super::{COMPARING, Request, Result, examine, marks, obstacles};
 use crate::conditions::{AGENTS_CONNECTED, READY, UP_TO_DATE, is_true};
 use crate::crd::{ControlPlane, NodePool};
 use crate::deliver::{self, Delivery, NodeState, Program, Ssh};
@@ -28,7 +28,7 @@ use crate::ops::seed::Seed;
 use crate::ops::state::State;
 use crate::ops::transfer::transfer;
 use crate::ops::wait::Waiter;
-use crate::reporter::{confirm, step};
+use crate::reporter::{confirm, show_if_slow, step};
 use crate::runtime::clock::Clock;
 
 /// Returns what to tell the user.
@@ -125,7 +125,8 @@ async fn confirmed(
         let survey = Survey::of(manifest, ssh).await?;
         obstacles::of_machines(&survey.machines)?;
         let workload = survey.workload(ssh).await?;
-        let mut review = examine(manifest, &survey, workload.as_ref()).await?;
+        let examined = examine(manifest, &survey, workload.as_ref());
+        let mut review = show_if_slow(&name, COMPARING, examined).await?;
         let is_known = match (outside, &workload) {
             (Some(seed), _) => seed.get::<ControlPlane>(&name).await?.is_some(),
             (None, Some(own)) if own.has_kinds().await? => {
