@@ -72,7 +72,7 @@ pub(super) async fn deliver(args: Deliver) -> Result<(), Box<dyn Error>> {
     for Target { host, .. } in &targets {
         say(&host.name, &format!("ssh {}", host.destination));
     }
-    confirm("Connect to these, as root?", args.yes)?;
+    confirm("Log in to these machines, and become root?", args.yes)?;
     let ssh = args.ssh.open()?;
     let delivery = Delivery::check(&ssh, &targets, &args.options).await?;
     if args.check {

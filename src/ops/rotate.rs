@@ -127,9 +127,13 @@ fn turn(
         .rollout
         .as_ref()
         .filter(|it| it.phase == RolloutPhase::Rolling);
-    let awaited = rolling
-        .and_then(|it| it.message.as_ref())
-        .unwrap_or(&rotation.message);
+    let awaited = rolling.and_then(|it| it.message.as_ref());
+    let awaited = awaited.unwrap_or(&rotation.message).clone();
+    let machine = rolling.and_then(|it| it.machine.as_deref());
+    let awaited = match machine.is_some_and(|name| awaited.starts_with(&format!("{name}: "))) {
+        true => Wait::For(awaited),
+        false => Wait::Because(awaited),
+    };
     match question {
         _ if rotation.phase == RotationPhase::Refused => {
             Ok(Turn::Refused(rotation.message.clone()))
@@ -139,7 +143,7 @@ fn turn(
         None => of_status(object, |_| {
             (!is_true(&status.conditions, STALLED)).then_some(())
         })
-        .and(Err(Wait::Because(awaited.clone()))),
+        .and(Err(awaited)),
     }
 }
 
