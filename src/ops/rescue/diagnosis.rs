@@ -55,16 +55,7 @@ impl Diagnosis {
         let is_foreign = |one: &Machine| matches!(one.state, State::Foreign);
         let expired = survey.expired_on().join(", ");
         let have_expired = format!("certificates have expired on {expired}");
-        let stopped = survey.servers().filter(|one| {
-            one.own()
-                .is_some_and(|facts| facts.is("data") && !facts.is("kubelet-runs"))
-        });
-        let stopped: Vec<&str> = stopped.map(|one| &*one.host.name).collect();
-        let start_kubelets = format!(
-            "start the kubelet on {}: sudo systemctl start kubelet. If the quorum does not return, turn off the lost \
-             machines and go on without them: {{restore}}",
-            stopped.join(", ")
-        );
+        let to_regain_quorum = to_regain_quorum(survey);
         let (finding, problem, next) = if survey.own_servers().next().is_none()
             && survey.servers().any(is_foreign)
         {
@@ -109,12 +100,7 @@ impl Diagnosis {
                 next,
             )
         } else if survey.own_servers().any(|facts| facts.is("data")) {
-            let next = match stopped.is_empty() {
-                true => {
-                    "bring the lost machines back with their disks, or go on without them: {restore}"
-                }
-                false => &*start_kubelets,
-            };
+            let next = &*to_regain_quorum;
             (Finding::LostQuorum, "etcd has lost its quorum", next)
         } else {
             (
@@ -170,6 +156,24 @@ impl Diagnosis {
         self.next = self.next.replace("{restore}", command);
         self
     }
+}
+
+/// A member whose kubelet is down is not lost yet.
+fn to_regain_quorum(survey: &Survey) -> String {
+    let is_stopped = |facts: &Facts| facts.is("data") && !facts.is("kubelet-runs");
+    let stopped = survey
+        .servers()
+        .filter(|one| one.own().is_some_and(is_stopped));
+    let names: Vec<&str> = stopped.map(|one| &*one.host.name).collect();
+    if names.is_empty() {
+        return "bring the lost machines back with their disks, or go on without them: {restore}"
+            .to_owned();
+    }
+    format!(
+        "start the kubelet on {}: sudo systemctl start kubelet. If the quorum does not return, turn off the lost \
+         machines and go on without them: {{restore}}",
+        names.join(", ")
+    )
 }
 
 /// Why machines that seem lost are in the way.
