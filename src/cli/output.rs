@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use clap::builder::styling::{AnsiColor, Style};
 use clap::{Args, ValueEnum};
+use console::measure_text_width;
 use kube::{Resource, ResourceExt};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -206,9 +207,8 @@ impl Output {
             match &found {
                 Ok(answer) if is_redrawn => {
                     let frame = self.written(answer)? + "\n" + &answer.progress();
-                    let frame = fitted(&frame, screen_size());
-                    let frame = frame.replace('\n', &format!("{ERASE_REST_OF_LINE}\n"));
-                    write!(out, "{TO_THE_TOP}{frame}{ERASE_REST}")?;
+                    let size = screen_size();
+                    write!(out, "{}", over_the_screen(&fitted(&frame, size), size.0))?;
                 }
                 _ if state == shown => {}
                 Ok(answer) => write!(out, "{}", self.update(answer, &mut last_text)?)?,
@@ -278,6 +278,19 @@ fn fitted(text: &str, (columns, rows): (usize, usize)) -> String {
     fitted
 }
 
+/// Replaces what the screen shows with the text.
+fn over_the_screen(text: &str, columns: usize) -> String {
+    let mut all = TO_THE_TOP.to_owned();
+    for line in text.lines() {
+        // At the end of a full row, the cursor is still on its last character, which xterm would erase.
+        let width = measure_text_width(line);
+        let is_full = width > 0 && width.is_multiple_of(columns);
+        let erase = if is_full { "" } else { ERASE_REST_OF_LINE };
+        let _ = writeln!(all, "{line}{erase}");
+    }
+    all + ERASE_REST
+}
+
 /// JSON with the same meaning that is safe for a terminal. serde escapes only the control characters of ASCII.
 fn escaped(json: &str) -> String {
     let mut safe = String::with_capacity(json.len());
@@ -303,6 +316,14 @@ mod tests {
         let safe = escaped(&data.to_string());
         assert!(safe.bytes().all(|byte| byte.is_ascii_graphic()), "{safe}");
         assert_eq!(serde_json::from_str::<Value>(&safe).unwrap(), data);
+    }
+
+    #[test]
+    fn nothing_is_erased_after_a_full_row() {
+        assert_eq!(
+            over_the_screen("abc\n\n\x1b[31mfull\x1b[0m\n", 4),
+            "\x1b[Habc\x1b[K\n\x1b[K\n\x1b[31mfull\x1b[0m\n\x1b[J"
+        );
     }
 
     #[test]
