@@ -62,7 +62,12 @@ fn a_healthy_cluster_does_not_hide_its_rotation() {
     state.control_plane["status"]["certificates"]["rotation"] =
         json!({"phase": "Trusting", "keys": ["AgentCA"], "message": "waiting for the workers"});
     let text = render(&state.view());
-    assert!(text.contains("being rotated: step 1 of 3"), "{text}");
+    assert!(text.contains("rotating AgentCA (step 1 of 3"), "{text}");
+
+    state.control_plane["status"]["certificates"]["rotation"]["phase"] = json!("Extending");
+    let text = render(&state.view());
+    assert!(text.contains("is ready; extending AgentCA"), "{text}");
+    assert!(!text.contains("rotat"), "{text}");
 }
 
 #[test]

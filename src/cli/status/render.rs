@@ -57,18 +57,20 @@ fn line(view: &View, summary: &Summary, concerns: &[String]) -> String {
         .chain(concerns.iter().map(String::as_str))
         .collect();
     let (name, Summary { is, next, act, .. }) = (view.name(), summary);
-    let status = view.control_plane.status.as_ref();
     match (summary.phase, &*actions.join("; ")) {
-        (Phase::Ready, "") if status.and_then(rotate::under_way).is_some() => {
-            format!("{name} is healthy, and its keys are being rotated: {next}.")
-        }
-        (Phase::Ready, "") => format!("{name} is healthy."),
+        (Phase::Ready, "") if !is_rotating(view) => format!("{name} is healthy."),
+        (Phase::Ready, "") => format!("{name} is {is} ({next})."),
         (Phase::Ready, act) => {
             format!("{name} is running, but needs attention. Action needed: {act}.")
         }
         (_, "") => format!("{name} is {is}. Next: {next}. Action needed: {act}."),
         (_, act) => format!("{name} is {is}. Next: {next}. Action needed: {act}."),
     }
+}
+
+fn is_rotating(view: &View) -> bool {
+    let status = view.control_plane.status.as_ref();
+    status.and_then(rotate::under_way).is_some()
 }
 
 impl Overview<'_> {

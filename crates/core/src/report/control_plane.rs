@@ -379,7 +379,11 @@ fn rotating(view: &View, mut summary: Summary) -> Summary {
         return summary;
     };
     let keys: Vec<&str> = rotation.keys.iter().map(|key| key.as_str()).collect();
-    summary.is = format!("{}; rotating {}", summary.is, keys.join(", "));
+    let doing = match rotation.phase {
+        RotationPhase::Extending => "extending",
+        _ => "rotating",
+    };
+    summary.is = format!("{}; {doing} {}", summary.is, keys.join(", "));
     let text = format!("{}; {}", rotation_step(rotation.phase), rotation.message);
     match rotation.hash.is_some() || rotation.phase == RotationPhase::Refused {
         true if summary.act == "none" => summary.act = text,
