@@ -57,11 +57,12 @@ pub fn member_is_cut_off(trial: &mut Trial<'_>) -> Result<String> {
     firewall::filter(machine.namespace(), rules)?;
     trial.wait_false("EtcdHealthy")?;
     trial.change()?;
-    let seen = trial.wait_said("Held", &["etcd: "])?;
-    let changed = trial.changed()?;
-    ensure!(changed.is_empty(), "{changed:?}");
+    // Its restart costs no quorum, and new files may repair it.
+    let first = trial.begun()?;
+    ensure!(first.name() == machine.name(), "{} began", first.name());
     firewall::heal(machine.namespace())?;
-    Ok(seen)
+    trial.wait_changed(&machine)?;
+    Ok(format!("{} went first", machine.name()))
 }
 
 /// F56.
