@@ -14,6 +14,7 @@ use kube::{Api, Client};
 use super::seed;
 use crate::crd::{ControlPlane, NodePool};
 use crate::domain::parse_go_duration;
+use crate::kube_ext::client;
 use crate::kube_ext::read::get_opt;
 use crate::objects::names;
 use crate::pki::state::SecretData;
@@ -129,12 +130,11 @@ fn administrator(name: &str, text: &[u8]) -> Result<(Client, String), JoinError>
     // The parser's own message could repeat a line with a key.
     let kubeconfig =
         kubeconfig(text).ok_or_else(|| unusable("it is not a kubeconfig".to_owned()))?;
-    let mut config = crate::kube_ext::kubeconfig::config(&kubeconfig)
+    let config = crate::kube_ext::kubeconfig::config(&kubeconfig)
         .ok_or_else(|| unusable("its current context has no usable server and CA".to_owned()))?;
     let server = address(&config.cluster_url)
         .ok_or_else(|| unusable("its server is not https://host:port".to_owned()))?;
-    config.default_retry = false;
-    let client = Client::try_from(config).map_err(JoinError::Client)?;
+    let client = client::patient(config).map_err(JoinError::Client)?;
     Ok((client, server))
 }
 

@@ -4,7 +4,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use http::{Method, Request, Response, Uri};
+use http::{Method, Request, Response, StatusCode, Uri};
 use kube::client::{Body, ClientBuilder};
 use kube::{Client, Config};
 use tower::limit::ConcurrencyLimitLayer;
@@ -21,10 +21,13 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 const MOST_AT_ONCE: usize = 16;
 /// How long opening a connection may take. By default no other replica leads for 5 s after a write was let through.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
-/// The same for commands, which may be far from the seed, and do not try again.
+/// The same for commands, which may be far from the seed, and do not connect again.
 const COMMAND_CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a connection may be silent, even for a watch. The controllers end an idle watch after 125 seconds by themselves.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(150);
+/// How often a command repeats a request that was refused with 429. kubectl does the same.
+const RETRIES: usize = 10;
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Why a request was not sent, or was given up.
 #[derive(Debug, thiserror::Error)]
@@ -37,15 +40,36 @@ pub enum RequestError {
     NoAnswer(Duration),
 }
 
-/// A client for commands, for the lease itself and for the start-up check. A command may read all objects of a namespace at
-/// once, and the lease is renewed however much the operator reads.
+/// A client for the lease itself and for the start-up check. The lease is renewed however much the operator reads.
 pub fn unfenced(config: Config, metrics: &Metrics) -> kube::Result<Client> {
     build(config, metrics, None, CONNECT_TIMEOUT)
 }
 
-/// The same with more patience for a connection.
+/// A client for commands, which may read all objects of a namespace at once.
 pub(crate) fn patient(config: Config) -> kube::Result<Client> {
-    build(config, &Metrics::default(), None, COMMAND_CONNECT_TIMEOUT)
+    build(config, &Metrics::default(), None, COMMAND_CONNECT_TIMEOUT).map(retrying)
+}
+
+/// Repeats requests that are refused with 429, as an API server does while it fills its caches or shuts down. kube's own
+/// policy also repeats 503, with which the API server reports a pod that it cannot reach, and 504, after which a write may
+/// have happened.
+pub(crate) fn retrying(client: Client) -> Client {
+    let namespace = client.default_namespace().to_owned();
+    let service = tower::service_fn(move |request: Request<Body>| {
+        let (client, (head, body)) = (client.clone(), request.into_parts());
+        async move {
+            for _ in 0..RETRIES {
+                let Some(copy) = body.try_clone() else { break };
+                let answer = client.send(Request::from_parts(head.clone(), copy)).await?;
+                if answer.status() != StatusCode::TOO_MANY_REQUESTS {
+                    return Ok(answer);
+                }
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+            client.send(Request::from_parts(head, body)).await
+        }
+    });
+    Client::new(service, namespace)
 }
 
 /// A client whose writes fail with [`RequestError::NotLeading`] unless this process holds the
@@ -250,6 +274,9 @@ fn verb(request: &Request<Body>) -> Verb {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
     use super::*;
     use crate::bounds::Bound;
     use crate::runtime::clock::Clock;
@@ -324,6 +351,35 @@ mod tests {
         let api: Api<Secret> = Api::namespaced(client, "default");
         let error = api.get("a").await.expect_err("no answer").to_string();
         assert!(error.contains("did not answer within 20s"), "{error}");
+    }
+
+    /// Creates a Secret at a server that refuses with `code` this many times. Returns the code of the error, and the requests made.
+    async fn create_against(code: u16, refusals: usize) -> (Option<u16>, usize) {
+        let asked = Arc::new(AtomicUsize::new(0));
+        let counter = Arc::clone(&asked);
+        let server = tower::service_fn(move |request: Request<Body>| {
+            let is_refused = counter.fetch_add(1, Ordering::Relaxed) < refusals;
+            let answer = match is_refused {
+                true => Response::builder().status(code).body(Body::empty()),
+                false => Response::builder().status(201).body(request.into_body()),
+            };
+            async move { answer }
+        });
+        let api: Api<Secret> = Api::default_namespaced(retrying(Client::new(server, "default")));
+        let failed = match api.create(&PostParams::default(), &Secret::default()).await {
+            Ok(_) => None,
+            Err(kube::Error::Api(status)) => Some(status.code),
+            Err(error) => panic!("{error}"),
+        };
+        (failed, asked.load(Ordering::Relaxed))
+    }
+
+    /// An API server that has just started answers 429, "storage is (re)initializing".
+    #[tokio::test(start_paused = true)]
+    async fn a_command_repeats_what_was_refused_with_429() {
+        assert_eq!(create_against(429, 2).await, (None, 3));
+        assert_eq!(create_against(429, 99).await, (Some(429), RETRIES + 1));
+        assert_eq!(create_against(504, 1).await, (Some(504), 1));
     }
 
     /// An API server that answers nothing by itself, and how to reach it.

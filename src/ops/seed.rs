@@ -27,7 +27,6 @@ use crate::kube_ext::{client, kubeconfig};
 use crate::objects::kept::{self, Keyed};
 use crate::ops::connect::{ConnectError, Owner, required_owner};
 use crate::ops::reason;
-use crate::runtime::metrics::Metrics;
 
 /// How long an operator may take. A reconcile that has just begun ends within a minute.
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -100,7 +99,7 @@ impl Seed {
     fn new(config: Config, namespace: String) -> Result<Self> {
         let server = config.cluster_url.to_string();
         Ok(Self {
-            client: client::unfenced(config, &Metrics::default())?,
+            client: client::patient(config)?,
             server: server.trim_end_matches('/').to_owned(),
             namespace,
         })

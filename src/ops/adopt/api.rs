@@ -20,6 +20,7 @@ use crate::crd::{KeyAlgorithm, all_crds};
 use crate::deliver::{Session, Ssh};
 use crate::domain::HostPort;
 use crate::kube_ext::call::{reason, within};
+use crate::kube_ext::client::retrying;
 use crate::kube_ext::guarded::OBJECTS_PER_PAGE;
 use crate::kube_ext::read::{get_opt, list};
 use crate::machine::MachinePod;
@@ -111,7 +112,7 @@ impl Workload {
             let client = ssh
                 .client(server, "kubernetes", &ca.certificate_pem, &identity)
                 .ok()?;
-            readyz(&client).await.is_ready().then_some(client)
+            readyz(&client).await.is_ready().then(|| retrying(client))
         };
         let reach = async |(found, session): (&Found, &Session)| {
             if let Some(client) = ready(&found.api_server()).await {
