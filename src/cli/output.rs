@@ -207,8 +207,7 @@ impl Output {
             match &found {
                 Ok(answer) if is_redrawn => {
                     let frame = self.written(answer)? + "\n" + &answer.progress();
-                    let size = screen_size();
-                    write!(out, "{}", over_the_screen(&fitted(&frame, size), size.0))?;
+                    write!(out, "{}", over_the_screen(&frame, screen_size()))?;
                 }
                 _ if state == shown => {}
                 Ok(answer) => write!(out, "{}", self.update(answer, &mut last_text)?)?,
@@ -261,30 +260,21 @@ fn screen_size() -> (usize, usize) {
     })
 }
 
-/// The lines that fit on a screen. The first ones matter most, and would scroll away.
-fn fitted(text: &str, (columns, rows): (usize, usize)) -> String {
-    let (mut fitted, mut left) = (String::new(), rows.saturating_sub(2));
+/// Replaces what the screen shows with the lines that fit on it. The first ones matter most, and would scroll away.
+fn over_the_screen(text: &str, (columns, rows): (usize, usize)) -> String {
+    let (mut all, mut left) = (TO_THE_TOP.to_owned(), rows.saturating_sub(2));
     let lines: Vec<&str> = text.trim_end().lines().collect();
     for (index, line) in lines.iter().enumerate() {
-        // Colours count as characters, which at worst leaves rows empty.
-        let needed = line.chars().count().div_ceil(columns.max(1)).max(1);
+        let width = measure_text_width(line);
+        let needed = width.div_ceil(columns.max(1)).max(1);
         if needed > left && index > 0 {
-            let _ = writeln!(fitted, "… {} more lines", lines.len() - index);
+            let more = lines.len() - index;
+            let _ = writeln!(all, "… {more} more lines{ERASE_REST_OF_LINE}");
             break;
         }
         left = left.saturating_sub(needed);
-        let _ = writeln!(fitted, "{line}");
-    }
-    fitted
-}
-
-/// Replaces what the screen shows with the text.
-fn over_the_screen(text: &str, columns: usize) -> String {
-    let mut all = TO_THE_TOP.to_owned();
-    for line in text.lines() {
         // At the end of a full row, the cursor is still on its last character, which xterm would erase.
-        let width = measure_text_width(line);
-        let is_full = width > 0 && width.is_multiple_of(columns);
+        let is_full = width == needed * columns;
         let erase = if is_full { "" } else { ERASE_REST_OF_LINE };
         let _ = writeln!(all, "{line}{erase}");
     }
@@ -321,16 +311,18 @@ mod tests {
     #[test]
     fn nothing_is_erased_after_a_full_row() {
         assert_eq!(
-            over_the_screen("abc\n\n\x1b[31mfull\x1b[0m\n", 4),
+            over_the_screen("abc\n\n\x1b[31mfull\x1b[0m\n", (4, 5)),
             "\x1b[Habc\x1b[K\n\x1b[K\n\x1b[31mfull\x1b[0m\n\x1b[J"
         );
     }
 
     #[test]
     fn a_screen_keeps_the_first_lines() {
-        assert_eq!(fitted("a\nb\n\n", (80, 24)), "a\nb\n");
+        let shown =
+            |text, size| console::strip_ansi_codes(&over_the_screen(text, size)).into_owned();
+        assert_eq!(shown("a\nb\n\n", (80, 24)), "a\nb\n");
         assert_eq!(
-            fitted("wrapped\nb\nc\nd\n", (4, 5)),
+            shown("wrapped\nb\nc\nd\n", (4, 5)),
             "wrapped\nb\n… 2 more lines\n"
         );
     }
