@@ -12,7 +12,6 @@ use crate::crd::{MachineConfigFormat, MachineStatus, MemberStatus};
 use crate::domain::NodeName;
 use crate::objects::ledger::is_restored;
 use crate::objects::names;
-use crate::ops::rotate;
 use crate::pki::secret_names;
 use crate::report::control_plane::{Report, View, summary};
 use crate::report::etcd_cluster::Health;
@@ -58,7 +57,7 @@ fn line(view: &View, summary: &Summary, concerns: &[String]) -> String {
         .collect();
     let (name, Summary { is, next, act, .. }) = (view.name(), summary);
     match (summary.phase, &*actions.join("; ")) {
-        (Phase::Ready, "") if !is_rotating(view) => format!("{name} is healthy."),
+        (Phase::Ready, "") if view.rotation().is_none() => format!("{name} is healthy."),
         (Phase::Ready, "") => format!("{name} is {is} ({next})."),
         (Phase::Ready, act) => {
             format!("{name} is running, but needs attention. Action needed: {act}.")
@@ -66,11 +65,6 @@ fn line(view: &View, summary: &Summary, concerns: &[String]) -> String {
         (_, "") => format!("{name} is {is}. Next: {next}. Action needed: {act}."),
         (_, act) => format!("{name} is {is}. Next: {next}. Action needed: {act}."),
     }
-}
-
-fn is_rotating(view: &View) -> bool {
-    let status = view.control_plane.status.as_ref();
-    status.and_then(rotate::under_way).is_some()
 }
 
 impl Overview<'_> {
@@ -294,11 +288,7 @@ fn machines(view: &View, report: &Report<'_>) -> Item {
     let mut text = format!("Machines: {} of {replicas} ready", report.ready_machines);
     let unready = report.unready_machines.iter().copied();
     let mut below: Vec<Item> = unready.map(machine).collect();
-    let serving = report.ready_machines + report.unready_machines.len();
-    // After a restore, and while a cluster grows, machines get their members one at a time. They may well be off.
-    if i32::try_from(serving).is_ok_and(|serving| serving < replicas) {
-        let all = view.control_plane.status.iter().flat_map(|it| &it.machines);
-        let waiting = all.filter(|one| one.spare == Some(true));
+    if let Some(waiting) = view.unjoined() {
         below.extend(waiting.map(|one| Item::leaf(format!("{}: has not joined", one.name))));
     } else if report.spares > 0 {
         text += &format!(", {} spare", report.spares);

@@ -17,7 +17,7 @@ use crate::conditions::{
 use crate::crd::{
     ControlPlane, ControlPlaneStatus, EtcdCluster, EtcdClusterStatus, FailingPod,
     MachineConfigFormat, MachineStatus, MemberStatus, RolloutPhase, RolloutStep, RolloutStrategy,
-    RotationPhase,
+    RotationPhase, RotationStatus,
 };
 use crate::domain::{NodeName, parse_go_duration, shell_word};
 use crate::objects::ledger::{has_booted, is_restored};
@@ -70,6 +70,22 @@ impl View {
     #[doc(hidden)]
     pub fn members(&self) -> &[MemberStatus] {
         self.etcd_status().map_or(&[], |etcd| &etcd.members)
+    }
+
+    /// The rotation of keys that is under way.
+    #[doc(hidden)]
+    pub fn rotation(&self) -> Option<&RotationStatus> {
+        self.status()?.certificates.as_ref()?.rotation.as_ref()
+    }
+
+    /// The machines that wait for a member while too few serve, and may well be off. After a restore, and while a cluster grows,
+    /// they get theirs one at a time. `None`: enough serve, so the others are spares.
+    #[doc(hidden)]
+    pub fn unjoined(&self) -> Option<impl Iterator<Item = &MachineStatus>> {
+        let serving = i32::try_from(self.machines().count()).ok()?;
+        let all = self.status().into_iter().flat_map(|it| &it.machines);
+        (serving < self.control_plane.spec.replicas)
+            .then(|| all.filter(|it| it.spare == Some(true)))
     }
 
     fn machines(&self) -> impl Iterator<Item = &MachineStatus> {
@@ -372,10 +388,7 @@ pub fn rotation_step(phase: RotationPhase) -> &'static str {
 
 /// Adds the rotation of keys, if there is one. A cluster is ready in each of its phases.
 fn rotating(view: &View, mut summary: Summary) -> Summary {
-    let Some(rotation) = view
-        .status()
-        .and_then(|it| it.certificates.as_ref()?.rotation.as_ref())
-    else {
+    let Some(rotation) = view.rotation() else {
         return summary;
     };
     let keys: Vec<&str> = rotation.keys.iter().map(|key| key.as_str()).collect();
