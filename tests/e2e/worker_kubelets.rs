@@ -67,8 +67,8 @@ fn set(stage: &MachineStage) -> Result<()> {
     let plan = &pool["status"]["rollout"]["plan"];
     let touched = plan["takenBack"].as_str().context("no machine")?;
     let why = message_of(&pool, "UpToDate").context("no message")?;
-    // A worker's message is cut after its cause, before the names of its new files.
-    let named = [touched, "kubelet has ended", "has some missing paths"];
+    let file = "/var/lib/kubelet/config.yaml";
+    let named = [touched, "kubelet has ended", "has some missing paths", file];
     ensure!(named.iter().all(|name| why.contains(name)), "{why}");
     tell(&cluster.name, why);
     check_restarted(&workers, &before, touched)?;

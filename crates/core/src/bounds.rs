@@ -213,7 +213,7 @@ bounds! {
     UsersDeviations = 16 Items, "files of a user on a machine that are not as they should be", "the others are not named";
     ManifestName = 255 Bytes, "name of such a manifest", "ignored: no file has a longer name";
     AgentRelease = 64 Characters, "version of an agent", "truncated";
-    WorkerMessage = 160 Characters, "what the agent of a worker says of an error, or of a change", "truncated";
+    WorkerMessage = 160 Characters, "what the agent of a worker says of an error, or of a change under way", "truncated";
     WorkersTextBytes = 131_072 Bytes, "edited files that the status of a NodePool names, and reasons why workers are left out, together",
         "the others are not named";
     KubeletBytes = 134_217_728 Bytes, "a kubelet binary that a machine fetches", "not read completely, and not installed";

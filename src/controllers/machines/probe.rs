@@ -252,7 +252,10 @@ pub fn shortened(report: Result<Account, String>) -> Result<Account, String> {
     if let Some(last) = &mut account.last_restart {
         last.name = short(&last.name);
         last.step = last.step.as_deref().map(short);
-        last.failed = last.failed.as_deref().map(short);
+        // Once a change is over, the status quotes only one worker, so the quoted error and the names of the files fit.
+        if last.step.is_some() {
+            last.failed = last.failed.as_deref().map(short);
+        }
     }
     // The first foreign file says enough.
     let mut foreign = 0;
@@ -382,6 +385,21 @@ mod tests {
         for text in [last.name, last.step.unwrap(), last.failed.unwrap(), silent] {
             assert_eq!(text.chars().count(), Bound::WorkerMessage.limit());
         }
+    }
+
+    #[test]
+    fn why_a_worker_has_gone_back_keeps_the_names_of_its_files() {
+        let why = format!("{}; its new files: config.yaml", "x".repeat(280));
+        let answer = Account {
+            last_restart: Some(RestartProgress {
+                name: "a change".to_owned(),
+                step: None,
+                failed: Some(why.clone()),
+            }),
+            ..Account::default()
+        };
+        let last = shortened(Ok(answer)).unwrap().last_restart.unwrap();
+        assert_eq!(last.failed, Some(why));
     }
 
     /// Otherwise the operator would not recognize its own change.

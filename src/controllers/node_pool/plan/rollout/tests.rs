@@ -8,7 +8,6 @@ use serde_json::{Value, json};
 use super::*;
 use crate::conditions::Reason;
 use crate::controllers::machines::agents::server;
-use crate::controllers::machines::shortened;
 use crate::controllers::node_pool::observe::Observed;
 use crate::controllers::node_pool::workload_view::WorkloadView;
 use crate::crd::NodePool;
@@ -221,7 +220,7 @@ fn a_failed_way_back_is_known_although_its_message_is_cut() {
             rollback_failed,
             ..account(true)
         };
-        seen(&json!({}), &node("v1.37.1", &[]), shortened(Ok(account))).failure
+        seen(&json!({}), &node("v1.37.1", &[]), Ok(account)).failure
     };
     assert_eq!(failure(true), Reason::RollbackFailed);
     assert_eq!(failure(false), Reason::Outdated);
