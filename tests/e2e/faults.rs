@@ -184,7 +184,7 @@ const FAULTS: &[Fault] = &[
     Fault {
         number: "F32",
         done: "Nobody reaches the etcd member of a machine",
-        expected: "That machine goes first",
+        expected: "That machine goes first, and the others wait",
         play: machines::member_is_cut_off,
     },
     Fault {

@@ -1,6 +1,7 @@
 //! Faults of whole machines, and of their network.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use testbed::firewall;
@@ -60,9 +61,16 @@ pub fn member_is_cut_off(trial: &mut Trial<'_>) -> Result<String> {
     // Its restart costs no quorum, and new files may repair it.
     let first = trial.begun()?;
     ensure!(first.name() == machine.name(), "{} began", first.name());
+    // Longer than a change takes on a healthy machine.
+    std::thread::sleep(Duration::from_secs(60));
+    let changed = trial.changed()?;
+    ensure!(changed == [machine.name()], "{changed:?}");
     firewall::heal(machine.namespace())?;
     trial.wait_changed(&machine)?;
-    Ok(format!("{} went first", machine.name()))
+    Ok(format!(
+        "{} went first, and the others waited",
+        machine.name()
+    ))
 }
 
 /// F56.
