@@ -40,7 +40,7 @@ impl Wait {
             ),
             Self::Files => format!("sending {machine} its new files"),
             Self::Refused(text) | Self::Step(text) => format!("{machine}: {text}"),
-            Self::Silent(why) => format!("{machine} does not answer: {why}"),
+            Self::Silent(why) => format!("waiting for {machine}: {why}"),
             Self::Rollback(why) => format!("{machine} is rolling back: {why}"),
             Self::Ready => format!("waiting for {machine} to answer after its restart"),
         }
