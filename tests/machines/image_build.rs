@@ -27,7 +27,7 @@ pub fn instructions() -> Vec<String> {
 }
 
 /// Paths that the Dockerfile copies from the build context.
-pub fn copied() -> Vec<String> {
+fn copied() -> Vec<String> {
     instructions()
         .iter()
         .filter_map(|line| line.strip_prefix("COPY "))
@@ -38,6 +38,36 @@ pub fn copied() -> Vec<String> {
             words
         })
         .collect()
+}
+
+fn copy(from: &Path, to: &Path) {
+    if from.is_dir() {
+        std::fs::create_dir_all(to).unwrap();
+        for entry in std::fs::read_dir(from).unwrap() {
+            let entry = entry.unwrap();
+            copy(&entry.path(), &to.join(entry.file_name()));
+        }
+    } else {
+        std::fs::create_dir_all(to.parent().unwrap()).unwrap();
+        std::fs::copy(from, to).unwrap();
+    }
+}
+
+/// Fills a folder with exactly the files that the Dockerfile copies.
+pub fn make_context(folder: &Path) {
+    for path in copied() {
+        copy(&root().join(&path), &folder.join(&path));
+    }
+}
+
+/// Takes a second, while the build itself is in the suite `release`.
+#[test]
+fn cargo_reads_the_workspace_in_the_build_context() {
+    let context = tempfile::tempdir().unwrap();
+    make_context(context.path());
+    let mut cargo = Command::new("cargo");
+    cargo.current_dir(context.path());
+    testbed::progress::output(cargo.args(["metadata", "--no-deps", "--format-version=1"])).unwrap();
 }
 
 /// Uses the program that the other tests run, with the files of the image around it.

@@ -3,23 +3,10 @@
 
 mod published;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
-use crate::image_build::{copied, instructions, root, runs_in};
-
-fn copy(from: &Path, to: &Path) {
-    if from.is_dir() {
-        std::fs::create_dir_all(to).unwrap();
-        for entry in std::fs::read_dir(from).unwrap() {
-            let entry = entry.unwrap();
-            copy(&entry.path(), &to.join(entry.file_name()));
-        }
-    } else {
-        std::fs::create_dir_all(to.parent().unwrap()).unwrap();
-        std::fs::copy(from, to).unwrap();
-    }
-}
+use crate::image_build::{instructions, make_context, runs_in};
 
 /// Runs the Dockerfile's `RUN` steps that call our scripts, on exactly the files that it copies.
 #[test]
@@ -32,9 +19,7 @@ fn the_release_runs_in_its_image() {
             std::fs::remove_dir_all(folder).unwrap();
         }
     }
-    for path in copied() {
-        copy(&root().join(&path), &context.join(&path));
-    }
+    make_context(&context);
     let steps: Vec<_> = instructions()
         .into_iter()
         .filter_map(|line| line.strip_prefix("RUN build/").map(str::to_owned))
