@@ -19,6 +19,21 @@ use crate::image_build::{make_root, runs_in};
 /// Emulation is ten times slower than a server.
 const LIMIT: Duration = Duration::from_secs(15 * 60);
 
+/// With kubeadm's limits, the kubelet kills an emulated API server that is still starting, and leaders lose their leases.
+const PATIENCE: &str = "  patches:
+  - target: kube-apiserver
+    patch: |
+      spec:
+        containers:
+        - name: kube-apiserver
+          startupProbe: {failureThreshold: 90}
+          livenessProbe: {failureThreshold: 90}
+  controllerManager: {extraArgs: LEASE}
+  scheduler: {extraArgs: LEASE}
+";
+const LEASE: &str = "[{name: leader-elect-lease-duration, value: 90s}, \
+    {name: leader-elect-renew-deadline, value: 80s}, {name: leader-elect-retry-period, value: 10s}]";
+
 #[test]
 fn a_cluster_comes_up_and_survives_a_power_cut() -> Result<()> {
     let program = builds_a_static_program()?;
@@ -74,6 +89,7 @@ fn comes_up(state: &StateDir, vm: &Vm) -> Result<()> {
             download["version"] = version.trim_end_matches('}').into();
             format!("{field}: {download}\n")
         }
+        None if line == "  addons:" => format!("{}{line}\n", PATIENCE.replace("LEASE", LEASE)),
         None => format!("{line}\n"),
     };
     fs::write(

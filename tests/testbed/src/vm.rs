@@ -31,6 +31,11 @@ const DOWNLOADS: Ipv4Addr = Ipv4Addr::new(198, 18, 7, 2);
 
 const BOOT_LIMIT: Duration = Duration::from_secs(600);
 
+/// QEMU forgets where its translated code is whenever the guest switches processes, and Go's short sleeps cause thousands of
+/// switches per second. `highres=off` rounds these sleeps up to a tick.
+const FEWER_SWITCHES: &str = "set -e; cd /sys/kernel/debug/sched
+    echo NO_WAKEUP_PREEMPTION >features; echo 20000000 >base_slice_ns";
+
 pub struct Vm {
     state: StateDir,
     root: PathBuf,
@@ -93,7 +98,7 @@ impl Vm {
             ])
             .args([
                 "-append",
-                "root=/dev/vda rw console=ttyS0 net.ifnames=0 mitigations=off quiet",
+                "root=/dev/vda rw console=ttyS0 net.ifnames=0 mitigations=off highres=off quiet",
             ])
             .current_dir(self.state.path());
         for (flag, file) in [("-kernel", "vmlinuz"), ("-initrd", "initrd.img")] {
@@ -108,7 +113,7 @@ impl Vm {
         let qemu = Process::spawn(&self.state, "qemu", &qemu, &inside(&self.namespace))?;
         block_until("the virtual machine", BOOT_LIMIT, || {
             qemu.check()?;
-            self.on_server("true")
+            self.on_server(FEWER_SWITCHES)
         })?;
         self.qemu = Some(qemu);
         Ok(())
