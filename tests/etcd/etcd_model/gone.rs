@@ -43,8 +43,16 @@ async fn played(cluster: &mut Cluster) -> Result<()> {
         Ok(id)
     })
     .await?;
-    api.move_leader(&through, joined).await?;
-    ensure!(leader(cluster, 3).await?.1 == joined, "another leader");
+    // A busy machine may have caused an election meanwhile.
+    until("the new member to lead", async || {
+        let (machine, id) = leader(cluster, 3).await?;
+        if id != joined {
+            api.move_leader(&cluster.endpoint(machine), joined).await?;
+        }
+        ensure!(leader(cluster, 3).await?.1 == joined, "another leader");
+        Ok(())
+    })
+    .await?;
     // First, the new leader sees all others. Then the previous leader is killed.
     let endpoint = cluster.endpoint(3);
     until("the new leader to see all others", async || {
