@@ -19,7 +19,8 @@ use crate::image_build::{make_root, runs_in};
 /// Emulation is ten times slower than a server.
 const LIMIT: Duration = Duration::from_secs(15 * 60);
 
-/// With kubeadm's limits, the kubelet kills an emulated API server that is still starting, and leaders lose their leases.
+/// With kubeadm's limits, the kubelet kills an emulated API server that is still starting, and leaders lose their leases. A TLS
+/// handshake for every second's probe would take much of the CPU.
 const PATIENCE: &str = "  patches:
   - target: kube-apiserver
     patch: |
@@ -28,6 +29,13 @@ const PATIENCE: &str = "  patches:
         - name: kube-apiserver
           startupProbe: {failureThreshold: 90}
           livenessProbe: {failureThreshold: 90}
+          readinessProbe: {periodSeconds: 10}
+  - target: kube-scheduler
+    patch: |
+      spec:
+        containers:
+        - name: kube-scheduler
+          readinessProbe: {periodSeconds: 10}
   controllerManager: {extraArgs: LEASE}
   scheduler: {extraArgs: LEASE}
 ";

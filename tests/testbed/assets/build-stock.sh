@@ -1,6 +1,6 @@
 #!/bin/bash
 # Adds to a copy of a stock Debian 13 what its part in the suite `vm` takes.
-# Usage: build-stock.sh builder|server STOCK DIRECTORY
+# Usage: build-stock.sh builder|emulator|server STOCK DIRECTORY
 set -euo pipefail
 part=$1 root=$3
 cp -a "$2" "$root"
@@ -13,6 +13,9 @@ chroot . apt-get update -q
 if [ "$part" = builder ]; then
     # As `make build` asks for them.
     chroot . apt-get install -y -q --no-install-recommends gcc make musl-tools protobuf-compiler libprotobuf-dev
+    exit
+elif [ "$part" = emulator ]; then
+    chroot . apt-get install -y -q --no-install-recommends qemu-system-x86
     exit
 fi
 

@@ -35,8 +35,7 @@ pub const MACHINES: [Program; 9] = [
 ];
 
 /// What the virtual machine, its registry and its laptop need.
-pub const VM: [Program; 5] = [
-    program("qemu-system-x86_64", "qemu-system-x86"),
+pub const VM: [Program; 4] = [
     program("mkfs.ext4", "e2fsprogs"),
     program("docker-registry", "docker-registry"),
     program("skopeo", "skopeo"),

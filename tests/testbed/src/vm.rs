@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::Ipv4Addr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
@@ -31,6 +31,10 @@ const DOWNLOADS: Ipv4Addr = Ipv4Addr::new(198, 18, 7, 2);
 
 const BOOT_LIMIT: Duration = Duration::from_secs(600);
 
+/// Without `tsc=reliable`, a busy guest may switch to a clock that QEMU has to emulate at every reading.
+const KERNEL_ARGUMENTS: &str =
+    "root=/dev/vda rw console=ttyS0 net.ifnames=0 mitigations=off highres=off tsc=reliable quiet";
+
 /// QEMU forgets where its translated code is whenever the guest switches processes, and Go's short sleeps cause thousands of
 /// switches per second. `highres=off` rounds these sleeps up to a tick.
 const FEWER_SWITCHES: &str = "set -e; cd /sys/kernel/debug/sched
@@ -38,7 +42,6 @@ const FEWER_SWITCHES: &str = "set -e; cd /sys/kernel/debug/sched
 
 pub struct Vm {
     state: StateDir,
-    root: PathBuf,
     namespace: String,
     qemu: Option<Process>,
     /// `spec.machineConfig.installation` for the programs that can be had here, and `next` for a later containerd.
@@ -64,7 +67,8 @@ impl Vm {
         ] {
             progress::output(netns::command(Some(&namespace), "ip").args(command.split(' ')))?;
         }
-        let disks = r#"mkfs.ext4 -q -d "$0" disk 12G && truncate -s 512M swap && mkswap -q swap"#;
+        let disks = r#"mkfs.ext4 -q -d "$0" disk 12G && truncate -s 512M swap && mkswap -q swap &&
+            cp "$0/vmlinuz" "$0/initrd.img" ."#;
         let mut shell = Command::new("sh");
         progress::output(
             shell
@@ -80,7 +84,6 @@ impl Vm {
             _downloads: downloads,
             installation,
             state: state.clone(),
-            root,
             namespace,
             qemu: None,
         })
@@ -88,7 +91,7 @@ impl Vm {
 
     /// Turns it on, and waits for SSH.
     pub fn boot(&mut self) -> Result<()> {
-        let mut qemu = Command::new("qemu-system-x86_64");
+        let mut qemu = stock::qemu(self.state.path())?;
         // A later CPU has vector instructions, which take longer to emulate than they save.
         qemu.args("-accel tcg,thread=multi,tb-size=2048 -cpu Nehalem -smp 2 -m 4096".split(' '))
             .args("-display none -monitor none -serial stdio -device virtio-rng-pci".split(' '))
@@ -96,14 +99,8 @@ impl Vm {
                 "-nic",
                 "tap,ifname=tap0,script=no,downscript=no,model=virtio-net-pci",
             ])
-            .args([
-                "-append",
-                "root=/dev/vda rw console=ttyS0 net.ifnames=0 mitigations=off highres=off quiet",
-            ])
-            .current_dir(self.state.path());
-        for (flag, file) in [("-kernel", "vmlinuz"), ("-initrd", "initrd.img")] {
-            qemu.arg(flag).arg(self.root.join(file));
-        }
+            .args("-kernel vmlinuz -initrd initrd.img -append".split(' '))
+            .arg(KERNEL_ARGUMENTS);
         for disk in ["disk", "swap"] {
             qemu.args([
                 "-drive",

@@ -1,4 +1,4 @@
-//! Debian 13 as debootstrap makes it, with nothing of the testbed's in it: to build Seedbed there, and to boot it as a server.
+//! Debian 13 as debootstrap makes it, with nothing of the testbed's in it: to build Seedbed, to run QEMU, and to boot it as a server.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -47,6 +47,16 @@ pub fn server() -> Result<PathBuf> {
     with("server")
 }
 
+/// A command that runs Debian 13's QEMU in `folder`. Debian 12's takes twice as long to start a program.
+pub fn qemu(folder: &Path) -> Result<Command> {
+    let script = r#"mount --rbind /dev "$0/dev"; mount --bind "$1" "$0/mnt"; shift
+        exec chroot "$0" env --chdir=/mnt qemu-system-x86_64 "$@""#;
+    let mut unshare = Command::new("unshare");
+    unshare.args(["--mount", "sh", "-euc", script]);
+    unshare.arg(with("emulator")?).arg(folder);
+    Ok(unshare)
+}
+
 fn with(part: &str) -> Result<PathBuf> {
     let plain = plain()?;
     cached(
@@ -57,7 +67,7 @@ fn with(part: &str) -> Result<PathBuf> {
             build.args(["--mount", "bash", "-c", SCRIPT, "build-stock.sh", part]);
             build.args([&plain, folder]);
             progress::run(
-                &format!("making Debian 13 a {part}"),
+                &format!("preparing Debian 13 as the {part}"),
                 &build,
                 &folder.with_extension("log"),
             )
