@@ -118,7 +118,10 @@ fn in_image(image: &Path) -> Command {
 
 /// Checks that the operator in the image finds an API server by a name that only DNS knows.
 fn resolves_names(image: &Path) {
-    let dns = UdpSocket::bind("127.0.0.9:53").expect("port 53 of 127.0.0.9, as root");
+    // resolv.conf cannot name a port, and an earlier test keeps its address until its process ends.
+    let dns = (9..50).find_map(|host| UdpSocket::bind(format!("127.0.0.{host}:53")).ok());
+    let dns = dns.expect("port 53 of a loopback address, as root");
+    let resolver = format!("nameserver {}\n", dns.local_addr().unwrap().ip());
     std::thread::spawn(move || answer_dns(&dns));
     let server = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!(
@@ -131,7 +134,7 @@ fn resolves_names(image: &Path) {
          contexts: [{{name: x, context: {{cluster: x, user: \"\"}}}}]}}\n"
     );
     std::fs::write(image.join("etc/kubeconfig"), kubeconfig).unwrap();
-    std::fs::write(image.join("etc/resolv.conf"), "nameserver 127.0.0.9\n").unwrap();
+    std::fs::write(image.join("etc/resolv.conf"), resolver).unwrap();
     let log = image.join("log");
     let mut operator = in_image(image)
         .env("KUBECONFIG", "/etc/kubeconfig")
