@@ -14,12 +14,18 @@ fn the_release_runs_in_its_image() {
     // Always in the same folder, so that only the first run builds all dependencies.
     let place = PathBuf::from(env!("CARGO_TARGET_TMPDIR"));
     let (context, out) = (place.join("image-context"), place.join("release-root"));
-    for folder in [&context, &out] {
-        if folder.exists() {
-            std::fs::remove_dir_all(folder).unwrap();
-        }
+    let fresh = tempfile::tempdir_in(&place).unwrap();
+    make_context(fresh.path());
+    // Cargo goes by the files' times, so a new copy of the same sources would be compiled again.
+    let mut diff = Command::new("diff");
+    let compared = diff.arg("-rq").arg(fresh.path()).arg(&context).output();
+    if !compared.unwrap().status.success() {
+        let _ = std::fs::remove_dir_all(&context);
+        std::fs::rename(fresh.keep(), &context).unwrap();
     }
-    make_context(&context);
+    if out.exists() {
+        std::fs::remove_dir_all(&out).unwrap();
+    }
     let steps: Vec<_> = instructions()
         .into_iter()
         .filter_map(|line| line.strip_prefix("RUN build/").map(str::to_owned))
