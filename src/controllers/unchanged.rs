@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures::future::try_join_all;
+use futures::TryStreamExt as _;
 use k8s_openapi::api::core::v1::Secret;
 use kube::core::PartialObjectMeta;
 use kube::{Api, ResourceExt};
@@ -16,7 +16,7 @@ use crate::controllers::references::digest;
 use crate::controllers::secret_index::{SecretIndex, Version, version};
 use crate::crd::EtcdCluster;
 use crate::kube_ext::owner::is_controlled_by_uid;
-use crate::kube_ext::read::get_opt;
+use crate::kube_ext::read::get_each;
 use crate::resolve::fields::ReferencedData;
 
 /// After this time everything is read again regardless, because certificates age.
@@ -74,11 +74,10 @@ impl<T> Unchanged<T> {
         context: &Context,
     ) -> Result<BTreeMap<String, Version>, Error> {
         let api: Api<PartialObjectMeta<Secret>> = context.api(object);
-        let others = self.versions.others.iter();
-        let answers = try_join_all(others.map(|name| get_opt(&api, name))).await;
-        let answers = answers.map_err(Error::api("reading a Secret that a user brought"))?;
-        let found = answers.into_iter().flatten();
-        secrets.extend(found.map(|secret| (secret.name_any(), version(&secret))));
+        let others = get_each(api, self.versions.others.clone());
+        let others = others.map_ok(|secret| (secret.name_any(), version(&secret)));
+        let others = others.try_collect::<Vec<_>>().await;
+        secrets.extend(others.map_err(Error::api("reading a Secret that a user brought"))?);
         Ok(secrets)
     }
 }

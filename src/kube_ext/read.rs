@@ -5,6 +5,7 @@
 
 use std::borrow::Cow;
 
+use futures::{Stream, StreamExt as _, TryStreamExt as _, future, stream};
 use jiff::Timestamp;
 use k8s_openapi::api::certificates::v1::CertificateSigningRequest;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -24,6 +25,9 @@ use crate::crd::{ControlPlane, EtcdCluster, NodePool};
 
 /// Objects per page. The next size is tried if a page is too large.
 const SIZES: [u32; 3] = [32, 8, 1];
+
+/// Objects that one caller reads at the same time. All namespaces share the client's queue, and wait for whatever is in it.
+const READS_AT_ONCE: usize = 8;
 
 /// A kind whose objects others write as well.
 pub trait Foreign: Resource + Clone + DeserializeOwned {
@@ -73,6 +77,18 @@ pub async fn get_opt<K: Foreign>(api: &Api<K>, name: &str) -> kube::Result<Optio
         Err(kube::Error::Api(status)) if status.is_not_found() => Ok(None),
         Err(error) => Err(error),
     }
+}
+
+/// Reads the objects with these names, in order, and leaves out those that do not exist.
+pub(crate) fn get_each<K: Foreign>(
+    api: Api<K>,
+    names: Vec<String>,
+) -> impl Stream<Item = kube::Result<K>> {
+    let reads = stream::iter(names).map(move |name| {
+        let api = api.clone();
+        async move { get_opt(&api, &name).await }
+    });
+    reads.buffered(READS_AT_ONCE).try_filter_map(future::ok)
 }
 
 /// Reads an object, or only its metadata for a [`PartialObjectMeta`].

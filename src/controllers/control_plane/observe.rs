@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use futures::future::try_join_all;
+use futures::TryStreamExt as _;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, ResourceExt};
@@ -17,7 +17,7 @@ use crate::controllers::published_spec::Uptake;
 use crate::controllers::references::contents;
 use crate::controllers::unchanged::{self, Unchanged};
 use crate::crd::{AdoptedSecret, ControlPlane, EtcdCluster, NOT_OBSERVED};
-use crate::kube_ext::read::get_opt;
+use crate::kube_ext::read::{get_each, get_opt};
 use crate::objects::names;
 use crate::objects::secrets::memory_size;
 use crate::pki::secret_names::PkiSecret;
@@ -67,17 +67,9 @@ pub async fn observe(
         let shared = shared.map(|secret| secret.name(&name));
         let absent: Vec<String> = shared.filter(|ca| !secrets.contains_key(ca)).collect();
         let api: Api<Secret> = context.api(&*object);
-        let found = try_join_all(absent.into_iter().map(|ca| {
-            let api = api.clone();
-            async move {
-                get_opt(&api, &ca)
-                    .await
-                    .map_err(Error::api("reading a CA Secret"))
-            }
-        }));
-        let found = found.await?.into_iter().flatten();
-        let found = found.filter(|ca| is_nobody_elses(&ca.metadata, &*object));
-        let brought: Vec<Secret> = found.collect();
+        let found = get_each(api, absent).try_collect().await;
+        let mut brought: Vec<Secret> = found.map_err(Error::api("reading a CA Secret"))?;
+        brought.retain(|ca| is_nobody_elses(&ca.metadata, &*object));
         context.hold(&*object, brought.iter().map(memory_size).sum())?;
         secrets.extend(brought.into_iter().map(|ca| (ca.name_any(), ca)));
     }

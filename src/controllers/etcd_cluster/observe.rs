@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use futures::future::try_join_all;
+use futures::{TryStreamExt as _, future};
 use k8s_openapi::api::core::v1::Secret;
 use kube::core::PartialObjectMeta;
 use kube::{Api, Resource, ResourceExt};
@@ -17,7 +17,7 @@ use crate::controllers::error::{Error, Stop};
 use crate::controllers::fair_limit::Permit;
 use crate::crd::{EtcdCluster, Ledger, Machine};
 use crate::kube_ext::owner::is_controlled_by_uid;
-use crate::kube_ext::read::{get, get_opt};
+use crate::kube_ext::read::{get, get_each, get_opt};
 use crate::membership::{MemberViews, founders};
 use crate::objects::etcd_cluster::{controller, owner};
 use crate::objects::ledger as read;
@@ -242,15 +242,11 @@ async fn published(cluster: &EtcdCluster, context: &Context<'_>) -> Result<bool,
     let names = machines
         .filter_map(|machine| machine.name.parse().ok())
         .map(|machine| secret_names::machine_config(&cluster.name_any(), &machine));
-    let found = try_join_all(names.map(|name| {
-        let api = api.clone();
-        async move { get_opt(&api, &name).await }
-    }));
-    let found = found.await;
-    let found = found.map_err(Error::api("looking for published machine configs"))?;
     let ours_by = controller(cluster);
     let ours = |secret: PartialObjectMeta<Secret>| is_controlled_by_uid(secret.meta(), &ours_by);
-    Ok(found.into_iter().flatten().any(ours))
+    let found = get_each(api, names.collect()).try_any(|secret| future::ready(ours(secret)));
+    let found = found.await;
+    found.map_err(Error::api("looking for published machine configs"))
 }
 
 /// Whether a member answers before the founding. Only asks under a CA that the user has provided: with a CA that was created

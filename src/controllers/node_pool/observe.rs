@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use futures::future::try_join_all;
+use futures::{TryStreamExt as _, future};
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::ListParams;
@@ -20,7 +20,7 @@ use crate::controllers::workload_cache::Cluster;
 use crate::crd::{ControlPlane, NodePool};
 use crate::domain::{self, weight};
 use crate::kube_ext::owner;
-use crate::kube_ext::read::{get_opt, list};
+use crate::kube_ext::read::{get_each, get_opt, list};
 use crate::objects::names;
 use crate::objects::secrets::memory_size;
 use crate::pki::state::{FoundCa, SecretData};
@@ -177,10 +177,11 @@ async fn own_secrets<M>(
     let seen = seen.map(|seen| seen.keys().map(ToString::to_string).collect());
     let wanted = few_names(object, seen);
     if let Some(names) = wanted {
-        let answers = try_join_all(names.iter().map(|name| get_opt(&secrets, name))).await;
-        let answers = answers.map_err(Error::api("reading the Secrets of a pool"))?;
-        let found = answers.into_iter().flatten();
-        let own = found.filter_map(|secret| kept(secret, object));
+        let found = get_each(secrets, names.iter().cloned().collect()).try_collect();
+        let found: Vec<Secret> = found
+            .await
+            .map_err(Error::api("reading the Secrets of a pool"))?;
+        let own = found.into_iter().filter_map(|secret| kept(secret, object));
         let own = own.map(|secret| (secret.name_any(), secret)).collect();
         if !has_others(object, &own, &names) {
             context.hold(object, own.values().map(memory_size).sum())?;
@@ -230,18 +231,11 @@ pub async fn occupied(
     context: &Context,
 ) -> Result<BTreeMap<String, String>, Error> {
     let api: Api<PartialObjectMeta<Secret>> = context.api(object);
-    let found = try_join_all(wanted.into_iter().map(|name| {
-        let api = api.clone();
-        async move {
-            let found = get_opt(&api, &name).await;
-            found.map_err(Error::api("looking whether a Secret's name is free"))
-        }
-    }));
-    let others = found.await?.into_iter().flatten();
-    let others = others.filter(|secret| !owner::is_controlled_by(&secret.metadata, object));
-    Ok(others
-        .map(|secret| (secret.name_any(), occupant(&secret.metadata)))
-        .collect())
+    let others = get_each(api, wanted)
+        .try_filter(|secret| future::ready(!owner::is_controlled_by(&secret.metadata, object)))
+        .map_ok(|secret| (secret.name_any(), occupant(&secret.metadata)));
+    let others = others.try_collect().await;
+    others.map_err(Error::api("looking whether a Secret's name is free"))
 }
 
 /// Names and hostnames of the machines that all NodePools list for the control plane of `object`.
@@ -309,7 +303,12 @@ fn is_of_a_pool(metadata: &ObjectMeta) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::convert::Infallible;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::time::Duration;
+
     use k8s_openapi::ByteString;
+    use kube::client::Body;
     use serde_json::{Value, json};
 
     use super::*;
@@ -347,6 +346,24 @@ mod tests {
         let asked = BTreeSet::from(["000007", "abcdef"]);
         let known = known_token_ids(&pool(Value::Null), &asked, &context).await;
         assert_eq!(known.unwrap(), set(&["000007"]));
+    }
+
+    /// All namespaces share the client's queue, so whatever is in it holds up the others.
+    #[tokio::test(start_paused = true)]
+    async fn a_large_pool_queues_few_requests_at_once() {
+        let asked = Arc::new(AtomicUsize::new(0));
+        let counted = Arc::clone(&asked);
+        let silent = tower::service_fn(move |_: http::Request<Body>| {
+            counted.fetch_add(1, Ordering::Relaxed);
+            std::future::pending::<Result<http::Response<Body>, Infallible>>()
+        });
+        let clock = Clock::manual(jiff::Timestamp::UNIX_EPOCH);
+        let context = over(kube::Client::new(silent, "default"), &clock);
+        let (pool, wanted) = (pool(Value::Null), (0..512).map(|n| format!("prod-w-{n}")));
+        let looking = occupied(&pool, wanted.collect(), &context);
+        let answer = tokio::time::timeout(Duration::from_secs(1), looking).await;
+        assert!(answer.is_err());
+        assert_eq!(asked.load(Ordering::Relaxed), 8);
     }
 
     #[test]
