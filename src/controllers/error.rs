@@ -120,6 +120,12 @@ impl Error {
         }
     }
 
+    /// Whether the API server has answered that the object does not exist.
+    pub(crate) fn is_not_found(&self) -> bool {
+        matches!(self, Self::Api { source, .. }
+            if matches!(source.as_ref(), kube::Error::Api(status) if status.is_not_found()))
+    }
+
     /// How to handle this failure.
     pub fn class(&self) -> ErrorClass {
         match self {

@@ -53,7 +53,8 @@ pub(crate) async fn keep<K: Stored>(
         }
     };
     kept.await.unwrap_or_else(|error: Error| {
-        if error.class() != ErrorClass::Conflict {
+        // The object may have been changed or deleted meanwhile.
+        if error.class() != ErrorClass::Conflict && !error.is_not_found() {
             let (namespace, name) = (object.namespace(), object.name_any());
             tracing::warn!(namespace, name, %error, "the copy of the keys was not brought up to date");
         }
