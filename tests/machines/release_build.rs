@@ -20,7 +20,9 @@ fn the_release_runs_in_its_image() {
     let mut diff = Command::new("diff");
     let compared = diff.arg("-rq").arg(fresh.path()).arg(&context).output();
     if !compared.unwrap().status.success() {
-        let _ = std::fs::remove_dir_all(&context);
+        if context.exists() {
+            std::fs::remove_dir_all(&context).unwrap();
+        }
         std::fs::rename(fresh.keep(), &context).unwrap();
     }
     if out.exists() {
