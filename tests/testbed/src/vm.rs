@@ -92,7 +92,7 @@ impl Vm {
     /// Turns it on, and waits for SSH.
     pub fn boot(&mut self) -> Result<()> {
         let mut qemu = stock::qemu(self.state.path())?;
-        // A later CPU has vector instructions, which take longer to emulate than they save.
+        // The vector instructions of a later CPU save no time when they are emulated.
         qemu.args("-accel tcg,thread=multi,tb-size=2048 -cpu Nehalem -smp 2 -m 4096".split(' '))
             .args("-display none -monitor none -serial stdio -device virtio-rng-pci".split(' '))
             .args([
