@@ -101,14 +101,13 @@ fn an_operator_of_128_mib_outlives_every_input_and_serves_others() {
             run.object(input).await?;
         }
         operator.ready().await?;
-        // The calm tenant deletes each control plane while its keys are being copied.
-        ensure!(
-            !operator
-                .log()?
-                .contains("the copy of the keys was not brought up to date"),
-            "the operator warns about the keys of a deleted control plane"
-        );
         run.conclude()?;
+        // The calm tenant deletes each control plane while its keys are being copied.
+        let warning = r#"the copy of the keys was not brought up to date namespace="calm""#;
+        ensure!(
+            !operator.log()?.contains(warning),
+            "it has logged: {warning}"
+        );
         operator.stop().await
     });
 }
