@@ -37,10 +37,14 @@ pub struct Stored {
 }
 
 /// The backups to delete, oldest first, so that all take at most a tenth of the disk and a fifth of it is free: a kubelet evicts
-/// pods at 15%. The one that `is_written` and the newest whole one stay. `stored` is sorted by name, and so by time.
+/// pods at 15%. They keep a hundredth of a disk that other files have filled, as long as a new one can be written. The one that
+/// `is_written` and the newest whole one stay. `stored` is sorted by name, and so by time.
 pub fn crowded_out<'a>(stored: &'a [Stored], is_written: &str, disk: Disk) -> Vec<&'a str> {
     let taken: u64 = stored.iter().map(|one| one.bytes).sum();
-    let lacking = (disk.size / 5).saturating_sub(disk.free);
+    let mut lacking = (disk.size / 5).saturating_sub(disk.free);
+    if disk.free >= RESERVE_BYTES {
+        lacking = lacking.min(taken.saturating_sub(disk.size / 100));
+    }
     let mut excess = taken.saturating_sub(disk.size / 10).max(lacking);
     let newest = stored.iter().rfind(|one| one.is_whole);
     let may_go =
@@ -70,5 +74,22 @@ mod tests {
         assert_eq!(going(300, 200), ["a"], "a tenth of the disk");
         assert_eq!(going(1000, 189), ["a", "b"], "a fifth stays free");
         assert_eq!(going(100, 0), ["a", "b"]);
+    }
+
+    /// Deleting them would cost the cluster's history, and free next to nothing.
+    #[test]
+    fn small_backups_stay_on_a_disk_that_other_files_have_filled() {
+        let stored = ["a", "b", "c", "d"].map(|name| Stored {
+            name: name.to_owned(),
+            bytes: 1 << 30,
+            is_whole: true,
+        });
+        let going = |size: u64, free: u64| {
+            let (size, free) = (size << 30, free << 30);
+            crowded_out(&stored, "d", Disk { size, free })
+        };
+        assert_eq!(going(400, 60), [""; 0]);
+        assert_eq!(going(300, 45), ["a"], "a hundredth of the disk");
+        assert_eq!(going(400, 1), ["a", "b", "c"], "no new one would fit");
     }
 }
