@@ -141,7 +141,7 @@ pub(crate) fn failure(pod: &Pod) -> Option<FailingPod> {
     let containers = [&status.init_container_statuses, &status.container_statuses];
     let mut containers = containers.into_iter().flatten().flatten();
     let (crashing_container, message) = containers.find_map(|container| {
-        if crashes(container) {
+        if crashes(container) && !was_stopped(pod, container) {
             return Some((name(&container.name), "keeps crashing".to_owned()));
         }
         let waiting = container.state.as_ref()?.waiting.as_ref()?;
@@ -171,6 +171,17 @@ fn crashes(container: &ContainerStatus) -> bool {
     let reason = state.waiting.and_then(|waiting| waiting.reason);
     let has_failed = state.terminated.is_some_and(|end| end.exit_code != 0);
     container.restart_count > 1 && (has_failed || reason.as_deref() == Some("CrashLoopBackOff"))
+}
+
+/// The kubelet also backs off from a static pod that a rollout has stopped twice within ten minutes. That one exits with 0.
+fn was_stopped(pod: &Pod, container: &ContainerStatus) -> bool {
+    let mut states = [&container.state, &container.last_state]
+        .into_iter()
+        .flatten();
+    let end = states.find_map(|state| state.terminated.as_ref());
+    let annotations = pod.metadata.annotations.as_ref();
+    annotations.is_some_and(|all| all.contains_key("kubernetes.io/config.mirror"))
+        && end.is_some_and(|end| end.exit_code == 0)
 }
 
 #[cfg(test)]
@@ -210,5 +221,25 @@ mod tests {
             assert_eq!(judged("a", restarts, &state).as_deref(), wanted, "{state}");
         }
         assert_eq!(judged("a; reboot", 3, &waiting("CrashLoopBackOff")), None);
+    }
+
+    #[test]
+    fn a_static_pod_that_was_stopped_has_not_crashed() {
+        let fails = |annotation: &str, exit_code: i32| {
+            let container = json!({
+                "name": "main", "image": "a", "imageID": "", "ready": false, "restartCount": 3,
+                "state": {"waiting": {"reason": "CrashLoopBackOff"}},
+                "lastState": {"terminated": {"exitCode": exit_code}},
+            });
+            let pod = json!({
+                "metadata": {"name": "a", "namespace": "kube-system", "annotations": {annotation: "x"}},
+                "spec": {"nodeName": "cp-1", "containers": []},
+                "status": {"containerStatuses": [container]},
+            });
+            failure(&serde_json::from_value(pod).unwrap()).is_some()
+        };
+        assert!(!fails("kubernetes.io/config.mirror", 0));
+        assert!(fails("kubernetes.io/config.mirror", 1));
+        assert!(fails("example.com/other", 0), "its liveness probe fails");
     }
 }
