@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 
 use super::overview::{Backups, Pool};
@@ -14,6 +15,9 @@ use crate::ops::operator::RELEASE;
 use crate::ops::protection;
 use crate::ops::rotate;
 use crate::report::control_plane::View;
+
+/// How long pods may still be starting after a cluster has become ready.
+const STARTING: SignedDuration = SignedDuration::from_mins(1);
 
 /// Those that the ControlPlane alone shows.
 pub(super) fn of_control_plane(view: &View) -> Vec<String> {
@@ -39,7 +43,7 @@ pub(super) fn of_control_plane(view: &View) -> Vec<String> {
             status
                 .components
                 .iter()
-                .filter_map(|one| of_component(one, status)),
+                .filter_map(|one| of_component(one, status, view.now)),
         );
     }
     concerns
@@ -72,7 +76,11 @@ fn of_keys(view: &View) -> Vec<String> {
     ending.chain(stale).collect()
 }
 
-fn of_component(component: &ComponentStatus, status: &ControlPlaneStatus) -> Option<String> {
+fn of_component(
+    component: &ComponentStatus,
+    status: &ControlPlaneStatus,
+    now: Timestamp,
+) -> Option<String> {
     // Others may have written the status, and people paste this into a shell.
     let (name, namespace) = (
         component.name.parse::<NodeName>().ok()?,
@@ -90,11 +98,18 @@ fn of_component(component: &ComponentStatus, status: &ControlPlaneStatus) -> Opt
             .is_some_and(|it| it.phase == RolloutPhase::Rolling)
             .into(),
     );
+    let is_short =
+        ready.saturating_add(away) < desired || (ready == 0 && name.as_str() == "coredns");
+    let is_starting = status.conditions.iter().any(|it| {
+        it.type_ == READY
+            && it.status == "True"
+            && now.duration_since(it.last_transition_time.0) < STARTING
+    });
     Some(if let Some(node) = &component.only_node {
         format!(
             "DNS depends on {node} alone; spread it with kubectl -n {namespace} rollout restart deployment {name}"
         )
-    } else if ready.saturating_add(away) < desired || (ready == 0 && name.as_str() == "coredns") {
+    } else if is_short && !is_starting {
         format!(
             "{name} has {ready} of {desired} pods ready; see kubectl -n {namespace} get pods -o wide"
         )
@@ -134,4 +149,34 @@ pub(super) fn of_pool(view: &View, object: &NodePool, pool: &Pool) -> Vec<String
         .into_iter()
         .chain(protection::advice(&view.control_plane, object))
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use serde_json::json;
+
+    use super::*;
+    use crate::minimal;
+
+    #[test]
+    fn pods_get_a_minute_to_start_once_the_cluster_is_ready() {
+        let concerns = |now: &str| {
+            let ready = json!({"type": READY, "status": "True", "reason": "Ready", "message": "",
+                "lastTransitionTime": "2026-01-01T00:00:00Z"});
+            let dns =
+                json!({"namespace": "kube-system", "name": "coredns", "ready": 1, "desired": 2});
+            let status = json!({"replicas": 3, "readyReplicas": 3, "conditions": [ready], "components": [dns]});
+            of_control_plane(&View {
+                control_plane: minimal::control_plane(json!({"status": status})),
+                etcd: Ok(None),
+                secrets: Ok(BTreeSet::new()),
+                now: now.parse().unwrap(),
+            })
+            .concat()
+        };
+        assert_eq!(concerns("2026-01-01T00:00:20Z"), "");
+        assert!(concerns("2026-01-01T00:01:01Z").starts_with("coredns has 1 of 2 pods ready"));
+    }
 }
