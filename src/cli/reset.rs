@@ -27,8 +27,8 @@ const RELEASE: Duration = Duration::from_mins(30);
 
 /// Take a machine out of its cluster, and erase Kubernetes on it.
 ///
-/// Has the operator remove the machine's etcd member and Node, and waits for that. Then it deletes the machine's keys, settings and
-/// etcd data over SSH. Binaries, images and mounted volumes stay. You are asked to type the machine's name.
+/// Has the operator remove the machine's etcd member and Node, and waits for that. Then it deletes the machine's keys, settings,
+/// etcd data and backups over SSH. Binaries, images and mounted volumes stay. You are asked to type the machine's name.
 #[derive(Args)]
 pub(super) struct Reset {
     /// Name of a ControlPlane, or else of an EtcdCluster, or else of a NodePool.
@@ -86,7 +86,12 @@ pub(super) async fn reset(args: Reset) -> Result<(), Box<dyn Error>> {
             "has no spare: etcd is one member short until it is back",
         );
     }
-    let warning = format!("This erases Kubernetes on `ssh {destination}`.");
+    let mut warning = format!(
+        "This erases Kubernetes on {name} ({destination}), with any etcd data and backups there."
+    );
+    if args.force {
+        warning += " If etcd needs its member, quorum is lost.";
+    }
     confirm_name(&warning, name, args.yes)?;
     // Before the cluster loses the machine.
     let ssh = args.ssh.open()?;
