@@ -61,6 +61,8 @@ for file in /etc/kubernetes/kubelet.conf /etc/kubernetes/manifests/*; do [ ! -e 
 
 # Whoever has the address answers ARP or neighbour discovery, even if it drops everything else.
 if [ "$4" ] && [ ! -e "$1" ]; then
+    # The cache still has its last holder for half a minute.
+    ip neighbour flush to "$4"
     # shellcheck disable=SC2016
     timeout 1 bash -c 'echo >"/dev/udp/$1/9"' bash "$4"
     sleep 0.3

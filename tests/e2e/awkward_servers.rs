@@ -86,6 +86,24 @@ fn up_refuses_with_the_fix_and_then_works() {
     });
 }
 
+/// After a cluster has been erased, its servers remember who had the virtual IP.
+#[test]
+fn a_virtual_ip_that_was_just_given_up_is_free() {
+    on_servers(1, "10.0.0.10", |site| {
+        site.run("seedbed init ubuntu@10.0.0.11 --virtual-ip 10.0.0.10 >cluster.yaml && fit-to-testbed cluster.yaml")?;
+        site.servers.servers[0].shell_output(
+            r"ip neighbour replace 10.0.0.10 lladdr 02:00:00:00:00:01 nud reachable dev $(ip route get 10.0.0.10 | sed -n 's/.* dev \([^ ]*\).*/\1/p')",
+        )?;
+        site.run("seedbed up -f cluster.yaml --check")?;
+        let said = site.fails("seedbed reset prod server-1 --force -f cluster.yaml </dev/null")?;
+        ensure!(
+            said.contains("backups") && said.contains("quorum"),
+            "{said}"
+        );
+        Ok(())
+    });
+}
+
 /// All of them are one server, so `init` refuses them once each has answered.
 #[test]
 fn a_hundred_logins_get_through_a_jump_host_with_the_default_limits() {
