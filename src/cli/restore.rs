@@ -21,12 +21,12 @@ use crate::ops::{Result, argument, restore};
 /// run it again to go on.
 ///
 /// With --file, for a cluster that manages itself, it needs only SSH, the state directory and your identity. It then also renews
-/// expired certificates, takes the latest backup if no member has survived, and sets up blank servers. With NAME, it uses the
+/// expired certificates, takes the latest backup if no member has survived, and sets up blank servers. Otherwise it uses the
 /// current kubeconfig, which is that of the seed.
 #[derive(Args)]
 pub(super) struct Restore {
-    /// Name of a ControlPlane, or else of an EtcdCluster.
-    #[arg(required_unless_present = "files", conflicts_with = "files")]
+    /// Name of a ControlPlane, or else of an EtcdCluster. Default: the only cluster.
+    #[arg(conflicts_with = "files")]
     name: Option<String>,
 
     /// Namespace. Default: the current context's, or else the only one that fits.
@@ -62,7 +62,7 @@ pub(super) struct Restore {
 }
 
 pub(super) async fn restore(args: Restore, out: &mut impl Write) -> Result<()> {
-    let Some(name) = &args.name else {
+    if !args.files.is_empty() {
         let site = args.site.open(&args.files, args.identity.clone())?;
         let request = Request {
             backup: args.backup.as_deref(),
@@ -73,12 +73,13 @@ pub(super) async fn restore(args: Restore, out: &mut impl Write) -> Result<()> {
         let show = |plan: &RestorePlan| print(out, &(described(site.name(), plan, true) + "\n"));
         let done = Box::pin(rescue::restore(&site, &request, show)).await?;
         return print(out, &rescued(&site, done.as_ref()));
-    };
+    }
     if args.backup.is_some() != args.identity.is_some() {
         let message = "--backup and --identity need each other, unless --file is given\n";
         clap::Error::raw(clap::error::ErrorKind::MissingRequiredArgument, message).exit();
     }
-    let (client, namespace) = seed::locate(Some(name), args.namespace.as_deref()).await?;
+    let (client, namespace, name) =
+        &seed::choose(args.name.as_deref(), args.namespace.as_deref()).await?;
     let request = restore::Request {
         cluster: name,
         backup: args.backup.as_deref().zip(args.identity.as_deref()),
@@ -86,7 +87,7 @@ pub(super) async fn restore(args: Restore, out: &mut impl Write) -> Result<()> {
         has_agreed: args.yes,
     };
     let show = |plan: &RestorePlan| print(out, &format!("\n{}\n", described(name, plan, false)));
-    let to_do = Box::pin(restore::restore(&client, &namespace, &request, show)).await?;
+    let to_do = Box::pin(restore::restore(client, namespace, &request, show)).await?;
     let to_do: Vec<String> = to_do.iter().map(|text| format!("  - {text}\n")).collect();
     let text = format!(
         "\netcd of {name} is restored. Its API server starts, and the other machines join one by one:\n\n  \

@@ -129,6 +129,7 @@ fn the_seed_is_chosen_as_with_kubectl_and_bad_input_gets_a_next_step() {
                 "--context",
             ),
             ("restore prod", "cannot reach the seed", "seedbed status -f"),
+            ("restore", "cannot reach the seed", "seedbed status -f"),
             (
                 "dashboard",
                 "cannot reach the seed at 127.0.0.1:1",
