@@ -292,7 +292,7 @@ async fn request(
             .as_ref()
             .and_then(|status| status.backup.clone());
         row.filter(|row| asked.is_some() && row.request.as_ref() == asked)
-            .ok_or_else(|| Wait::For("its backup".to_owned()))
+            .ok_or_else(|| Wait::For("the operator to take the backup".to_owned()))
     };
     let row = Waiter::new(&name, timeout)
         .hint(&hint)

@@ -18,7 +18,7 @@ use crate::reporter::{confirm, say};
 /// again. Uses the current kubeconfig, and your own ssh with its configuration. The user on the machines is root, or has sudo.
 #[derive(Args)]
 pub(super) struct Deliver {
-    /// Name of a ControlPlane, or else of an EtcdCluster, or else of a NodePool. Default: the only cluster.
+    /// Name of a ControlPlane, or else of an EtcdCluster, or else of a NodePool. Default: the only cluster, without its workers.
     name: Option<String>,
 
     /// Machines of its spec. Default: all but spares.

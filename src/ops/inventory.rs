@@ -212,7 +212,7 @@ impl Inventory {
         found.ok_or_else(|| {
             let listed: Vec<&str> = self.hosts.iter().map(|host| &*host.name).collect();
             let (title, name, listed) = (&self.title, show(name), listed.join(", "));
-            format!("{title} has no machine {name}; add it to spec.machines, which has: {listed}")
+            format!("{title} has no machine {name}; add it to spec.machines, which has: {listed}. For a worker, name its NodePool instead")
         })
     }
 

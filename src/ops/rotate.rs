@@ -217,8 +217,11 @@ impl Place<'_> {
     async fn ask(&self, request: &Request<'_>, question: &Question) -> Result<(), String> {
         let name = question.pool.as_deref().unwrap_or(request.name);
         say(name, &question.text);
-        confirm("Go on?", request.has_agreed)
-            .map_err(|why| format!("{why}. The rotation waits; run the same command to go on"))?;
+        confirm(
+            &format!("Go on with the rotation of {}?", request.name),
+            request.has_agreed,
+        )
+        .map_err(|why| format!("{why}. The rotation waits; run the same command to go on"))?;
         let approval = json!({"metadata": {"annotations": {ANNOTATION_APPROVE: question.hash}}});
         match question.pool {
             Some(_) => self.merge::<NodePool>(request, name, approval).await,

@@ -46,7 +46,7 @@ impl Source {
         let store = store.of(keys.and_then(Keys::owner));
         let manifest = store.find(name).await.map_err(|error| match error {
             backup::Error::Empty(_) => {
-                format!("{error}; give a directory from seedbed backup now --output as --backup")
+                format!("{error}; seedbed restore --backup also takes a directory from seedbed backup now --output")
             }
             other => other.to_string(),
         })?;
