@@ -190,7 +190,7 @@ fn windows(facts: &Facts, proposals: &mut Vec<Proposal>) {
         let (Some(machine), Some(why)) = (&member.machine, facts.window_request(member)) else {
             continue;
         };
-        let because = format!("{} is to restart ({why})", member.name);
+        let because = format!("{machine} is to restart ({why})");
         hand_over(member, &because, facts, proposals);
         proposals.push(Proposal {
             step: Step::Window {

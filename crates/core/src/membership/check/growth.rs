@@ -193,8 +193,8 @@ pub fn removed_is_final(step: &Step, facts: &Facts) -> Result<(), String> {
     };
     if let Some(departed) = facts.departed.first() {
         return Err(format!(
-            "member {} of machine {} was removed by someone else and is not yet buried",
-            departed.id, departed.machine
+            "somebody else has removed {} from etcd, and Seedbed has yet to record that",
+            departed.machine
         ));
     }
     hold(*name != member_name(machine, facts.next_generation), || {

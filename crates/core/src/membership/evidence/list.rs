@@ -133,7 +133,7 @@ fn lists_differ(views: &MemberViews) -> Option<String> {
     let (other, _, _) = lists.find(|(_, _, list)| membership(list) != expected)?;
     Some(format!(
         "{} and {} list different members behind linearizable reads",
-        first.name, other.name
+        first.machine, other.machine
     ))
 }
 
@@ -147,7 +147,7 @@ fn stranger(views: &MemberViews, round: &ProbeRound<'_>) -> Option<Freeze> {
             Some(slot) => format!(
                 "{} lists member {} of machine {} at {urls}, but the ledger records {}, which it has for life: put that \
                  back with etcdctl member update",
-                view.name, member.id, slot.machine, slot.peer_url
+                view.machine, member.id, slot.machine, slot.peer_url
             ),
             None if added_by_us(member, round) => return None,
             None if is_left_over(member, round) => return None,
@@ -157,7 +157,7 @@ fn stranger(views: &MemberViews, round: &ProbeRound<'_>) -> Option<Freeze> {
                     name => name,
                 };
                 let advice = in_no_slot(member, round.ledger);
-                let (by, id) = (&view.name, member.id);
+                let (by, id) = (&view.machine, member.id);
                 format!("{by} lists member {id} ({name}) at {urls}, {advice}")
             }
         };
@@ -200,7 +200,7 @@ fn hearsay(views: &MemberViews, round: &ProbeRound<'_>) -> Option<Freeze> {
         Freeze::IdentityMismatch(format!(
             "{} alone says that {} have no member any more; if they are gone, annotate their machine-config Secrets \
              with seedbed.dev/machine-lost",
-            view.name,
+            view.machine,
             left_out.join(", ")
         ))
     })

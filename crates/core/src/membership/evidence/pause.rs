@@ -50,8 +50,8 @@ pub(super) fn notice(
             begin("its leader has just changed", LEADER_PAUSE, now, history);
         }
     } else if let Some(listed) = returned {
-        let what = format!("{} has just come back", listed.name);
-        begin(&what, PAUSE, now, history);
+        let name = listed.machine.as_ref().unwrap_or(&listed.name);
+        begin(&format!("{name} has just come back"), PAUSE, now, history);
     }
     history.list = list;
     history.leader = leader.or(history.leader);

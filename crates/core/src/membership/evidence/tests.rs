@@ -55,6 +55,11 @@ fn name(member: u64) -> String {
     format!("cp-{member}")
 }
 
+/// Differs from the machine's name, as it does for every member that has joined after the founding.
+fn member_name(member: u64) -> String {
+    format!("cp-{member}_1")
+}
+
 /// Parsed as the etcd client does it.
 fn alarms(text: &str) -> Vec<Alarm> {
     crate::membership::alarm(text).into_iter().collect()
@@ -78,7 +83,7 @@ impl Scene {
         };
         let recorded = |member| RecordedMember {
             machine: name(member),
-            name: name(member),
+            name: member_name(member),
             peer_url: url(member),
             id: Some(MemberId(member)),
             guarded: true,
@@ -139,7 +144,7 @@ impl Scene {
     fn answer(&self, member: u64) -> Answer {
         let listed = |member| ListedMember {
             id: MemberId(member),
-            name: name(member),
+            name: member_name(member),
             peer_urls: vec![url(member)],
             client_urls: vec![url(member)],
             is_learner: self.learner == Some(member),
@@ -175,7 +180,7 @@ impl Scene {
     /// A round that ends at this second.
     fn round(&mut self, second: u64) -> Facts {
         let view = |member: u64| MemberView {
-            name: name(member),
+            name: member_name(member),
             machine: name(member),
             peer_url: url(member),
             answer: if self.silent.contains(&member) {

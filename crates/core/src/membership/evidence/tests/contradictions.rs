@@ -117,5 +117,6 @@ fn a_member_with_another_address_stops_everything_and_the_message_says_what_to_d
         url(9)
     );
     assert!(why.contains(&advice), "{why}");
+    assert!(why.starts_with("cp-3 lists member"), "{why}");
     assert_eq!(plan(&facts).step, None);
 }

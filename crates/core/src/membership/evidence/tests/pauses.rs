@@ -28,8 +28,10 @@ fn a_pause_lasts_for_its_time_and_for_two_more_rounds() {
     scene.silence(THIRD);
     assert!(may_go_on(&mut scene, 1, 105));
     scene.silent.clear();
-    let back = [120, 135, 150].map(|second| may_go_on(&mut scene, 1, second));
-    assert_eq!(back, [false, false, true]);
+    let why = scene.round(120).unsettled.unwrap();
+    assert!(why.ends_with("as cp-3 has just come back"), "{why}");
+    let back = [135, 150].map(|second| may_go_on(&mut scene, 1, second));
+    assert_eq!(back, [false, true]);
 }
 
 #[test]
