@@ -24,12 +24,26 @@ pub enum CallError {
     Api(Box<kube::Error>),
 }
 
-/// Why a call failed, for people: what the API server says, or the error with its causes.
+/// Why a call failed, for people: what the API server says, why it gave no answer, or the error with its causes.
 pub fn reason(error: &kube::Error) -> String {
     match error {
         kube::Error::Api(status) if !status.message.is_empty() => status.message.clone(),
-        other => with_causes(other),
+        other => unanswered(other).unwrap_or_else(|| with_causes(other)),
     }
+}
+
+/// Why a request got no answer, if it got none. Only the innermost cause says that: the others name layers of the client.
+pub(crate) fn unanswered(error: &kube::Error) -> Option<String> {
+    if !matches!(error, kube::Error::Service(_) | kube::Error::HyperError(_)) {
+        return None;
+    }
+    let first: &dyn Error = error;
+    let cause = std::iter::successors(Some(first), |error| (*error).source()).last()?;
+    Some(
+        cause
+            .to_string()
+            .replace("deadline has elapsed", "timed out"),
+    )
 }
 
 /// The error and its causes in one line. Connection errors of the client do not contain their cause, while others do.
@@ -98,5 +112,12 @@ mod tests {
         };
         assert_eq!(refused("pods are forbidden"), "pods are forbidden");
         assert!(refused("").contains("403"));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_connection_that_times_out_is_reported_in_two_words() {
+        let late = tokio::time::timeout(Duration::ZERO, std::future::pending::<()>()).await;
+        let error = kube::Error::Service(Box::new(late.unwrap_err()));
+        assert_eq!(reason(&error), "timed out");
     }
 }

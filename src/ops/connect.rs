@@ -14,6 +14,7 @@ use serde::de::DeserializeOwned;
 
 use crate::crd::{ControlPlane, EtcdCluster, NodePool};
 use crate::domain::show;
+use crate::kube_ext::call::unanswered;
 use crate::kube_ext::guarded::Guarded;
 use crate::kube_ext::{client, kubeconfig};
 
@@ -83,14 +84,10 @@ pub(crate) struct Unreachable {
 
 impl Unreachable {
     fn or_else(server: String, error: kube::Error) -> kube::Error {
-        if !matches!(error, kube::Error::Service(_) | kube::Error::HyperError(_)) {
-            return error;
+        match unanswered(&error) {
+            Some(why) => kube::Error::Service(Box::new(Self { server, why })),
+            None => error,
         }
-        let first: &dyn Error = &error;
-        let causes = std::iter::successors(Some(first), |error| (*error).source());
-        let why = causes.last().unwrap_or(first).to_string();
-        let why = why.replace("deadline has elapsed", "timed out");
-        kube::Error::Service(Box::new(Self { server, why }))
     }
 }
 
