@@ -22,6 +22,21 @@ pub(super) struct Terminal {
     live: MultiProgress,
     /// By what they are about.
     lines: RefCell<BTreeMap<String, ProgressBar>>,
+    /// For a pipe: the last two steps that were written, by what they are about. Waits often alternate between two reasons.
+    written: RefCell<BTreeMap<String, [String; 2]>>,
+}
+
+impl Terminal {
+    /// Whether a pipe gets a line for this step.
+    fn is_news(&self, about: &str, step: &str) -> bool {
+        let mut written = self.written.borrow_mut();
+        let recent = written.entry(about.to_owned()).or_default();
+        let is_new = recent.iter().all(|line| line != step);
+        if is_new {
+            *recent = [std::mem::take(&mut recent[1]), step.to_owned()];
+        }
+        is_new
+    }
 }
 
 /// The answer to a question, which is not shown while it is typed.
@@ -51,6 +66,12 @@ impl Reporter for Terminal {
     }
 
     fn show(&self, about: &str, step: Option<&str>) {
+        if self.live.is_hidden() {
+            if let Some(step) = step.filter(|step| self.is_news(about, step)) {
+                self.say(about, step);
+            }
+            return;
+        }
         let mut lines = self.lines.borrow_mut();
         let Some(step) = step else {
             if let Some(line) = lines.remove(about) {
@@ -72,11 +93,7 @@ impl Reporter for Terminal {
         let head = format!("{MARGIN}{about}:");
         let rows = for_stderr(format!("{head} {step}"));
         let message = rows.strip_prefix(&head).unwrap_or(step);
-        if !self.live.is_hidden() {
-            line.enable_steady_tick(Duration::from_millis(200));
-        } else if line.message() != message {
-            self.say(about, step);
-        }
+        line.enable_steady_tick(Duration::from_millis(200));
         line.set_message(message.to_owned());
     }
 
@@ -97,5 +114,19 @@ impl Reporter for Terminal {
         };
         let taken = std::fs::read_to_string(&file).unwrap_or_default();
         taken.lines().any(|line| line == step) || std::fs::write(file, taken + step + "\n").is_err()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pipe_gets_no_repeats_until_the_work_has_moved_on() {
+        let terminal = Terminal::default();
+        let steps = "drain drain wait drain wait restart drain".split(' ');
+        let written: Vec<&str> = steps.filter(|it| terminal.is_news("prod", it)).collect();
+        assert_eq!(written, ["drain", "wait", "restart", "drain"]);
+        assert!(terminal.is_news("server-1", "drain"));
     }
 }
