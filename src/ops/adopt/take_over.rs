@@ -251,10 +251,10 @@ async fn settled(seed: &Seed, manifest: &Manifest, renews: bool) -> Result<Contr
             return Ok(());
         };
         let said = conditions.iter().find(|one| one.type_ == *lacking);
-        Err(format!(
-            "{lacking} is not true yet: {}",
-            said.map_or("", |it| &it.message)
-        ))
+        let why = said
+            .map(|it| it.message.clone())
+            .filter(|it| !it.is_empty());
+        Err(why.unwrap_or_else(|| "its operator has not reported on it yet".to_owned()))
     };
     for pool in &manifest.node_pools {
         let is_so = |pool: &NodePool| {
