@@ -9,6 +9,7 @@ use kube::{Api, Client};
 
 use super::client::CALL_DEADLINE;
 use super::dns::CrowdedDns;
+use super::drain_rules::is_mirror;
 use super::pages::pages;
 use crate::bounds::Bound;
 use crate::crd::{ComponentStatus, FailingPod};
@@ -179,9 +180,7 @@ fn was_stopped(pod: &Pod, container: &ContainerStatus) -> bool {
         .into_iter()
         .flatten();
     let end = states.find_map(|state| state.terminated.as_ref());
-    let annotations = pod.metadata.annotations.as_ref();
-    annotations.is_some_and(|all| all.contains_key("kubernetes.io/config.mirror"))
-        && end.is_some_and(|end| end.exit_code == 0)
+    is_mirror(pod) && end.is_some_and(|end| end.exit_code == 0)
 }
 
 #[cfg(test)]

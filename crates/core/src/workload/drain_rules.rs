@@ -121,10 +121,16 @@ pub fn refused(pod: &str, why: &str) -> String {
     format!("{pod} {REFUSED}: {}", untrusted(why, 160))
 }
 
+/// Whether this is the API server's mirror of a static pod.
+#[doc(hidden)]
+pub fn is_mirror(pod: &Pod) -> bool {
+    let annotations = pod.metadata.annotations.as_ref();
+    annotations.is_some_and(|all| all.contains_key("kubernetes.io/config.mirror"))
+}
+
 /// Whether a pod has to leave, as in `kubectl drain`. Static pods, pods of DaemonSets and pods that have ended stay.
 pub fn has_to_leave(pod: &Pod) -> bool {
     let annotations = pod.metadata.annotations.as_ref();
-    let mirror = annotations.is_some_and(|all| all.contains_key("kubernetes.io/config.mirror"));
     let mut owners = pod.metadata.owner_references.iter().flatten();
     let daemon = owners.any(|owner| owner.controller == Some(true) && owner.kind == "DaemonSet");
     let phase = pod
@@ -134,7 +140,7 @@ pub fn has_to_leave(pod: &Pod) -> bool {
     let ended = matches!(phase, Some("Succeeded" | "Failed"));
     // Without it, nothing would end the drain of the only Node, or uncordon that Node.
     let is_operator = annotations.is_some_and(|all| all.contains_key(STAYS));
-    !mirror && !daemon && !ended && !is_operator
+    !is_mirror(pod) && !daemon && !ended && !is_operator
 }
 
 #[cfg(test)]
