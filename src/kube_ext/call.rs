@@ -24,27 +24,23 @@ pub enum CallError {
     Api(Box<kube::Error>),
 }
 
-/// Why a call failed, for people: what the API server says, why it gave no answer, or the error with its causes.
+/// Why a call failed, for people: what the API server says, or the error with its causes.
 pub fn reason(error: &kube::Error) -> String {
     match error {
         kube::Error::Api(status) if !status.message.is_empty() => status.message.clone(),
-        other => unanswered(other).unwrap_or_else(|| with_causes(other)),
+        other => with_causes(other),
     }
 }
 
-/// Why a request got no answer, if it got none. Only the innermost cause says that: the others name layers of the client.
-pub(crate) fn unanswered(error: &kube::Error) -> Option<String> {
-    if !matches!(error, kube::Error::Service(_) | kube::Error::HyperError(_)) {
-        return None;
-    }
-    let first: &dyn Error = error;
-    let cause = std::iter::successors(Some(first), |error| (*error).source()).last()?;
-    Some(
-        cause
-            .to_string()
-            .replace("deadline has elapsed", "timed out"),
-    )
-}
+/// What kube and hyper put before the cause of a failed connection. They name layers of the client.
+const LAYERS: [&str; 6] = [
+    "ServiceError: ",
+    "HyperError: ",
+    "client error (Connect): ",
+    "client error (SendRequest): ",
+    "tcp connect error: ",
+    "dns error: ",
+];
 
 /// The error and its causes in one line. Connection errors of the client do not contain their cause, while others do.
 pub fn with_causes(error: &dyn Error) -> String {
@@ -58,7 +54,8 @@ pub fn with_causes(error: &dyn Error) -> String {
         }
         cause = next.source();
     }
-    text
+    let text = text.replace("deadline has elapsed", "timed out");
+    (LAYERS.iter()).fold(text, |text, layer| text.replace(layer, ""))
 }
 
 impl CallError {
@@ -119,5 +116,25 @@ mod tests {
         let late = tokio::time::timeout(Duration::ZERO, std::future::pending::<()>()).await;
         let error = kube::Error::Service(Box::new(late.unwrap_err()));
         assert_eq!(reason(&error), "timed out");
+        assert_eq!(with_causes(&error), "timed out");
+    }
+
+    /// The names of the layers come from kube and hyper, so only their real client shows that we know them.
+    #[tokio::test]
+    async fn a_refused_connection_is_reported_without_the_layers_of_the_client() {
+        #[derive(Debug, thiserror::Error)]
+        #[error("cannot read it: {0}")]
+        struct Wrapped(#[source] kube::Error);
+
+        let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}", closed.local_addr().unwrap());
+        drop(closed);
+        let client = kube::Client::try_from(kube::Config::new(url.parse().unwrap())).unwrap();
+        let error = client.apiserver_version().await.unwrap_err();
+        let said = with_causes(&Wrapped(error));
+        assert!(
+            said.starts_with("cannot read it: Connection refused"),
+            "{said}"
+        );
     }
 }

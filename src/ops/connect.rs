@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 
 use crate::crd::{ControlPlane, EtcdCluster, NodePool};
 use crate::domain::show;
-use crate::kube_ext::call::unanswered;
+use crate::kube_ext::call::with_causes;
 use crate::kube_ext::guarded::Guarded;
 use crate::kube_ext::{client, kubeconfig};
 
@@ -84,10 +84,11 @@ pub(crate) struct Unreachable {
 
 impl Unreachable {
     fn or_else(server: String, error: kube::Error) -> kube::Error {
-        match unanswered(&error) {
-            Some(why) => kube::Error::Service(Box::new(Self { server, why })),
-            None => error,
+        if !matches!(error, kube::Error::Service(_) | kube::Error::HyperError(_)) {
+            return error;
         }
+        let why = with_causes(&error);
+        kube::Error::Service(Box::new(Self { server, why }))
     }
 }
 
