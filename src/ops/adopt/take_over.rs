@@ -246,16 +246,6 @@ async fn add_agents(
 
 /// Waits until the operator has heard from all agents, and finds nothing to change unless it `renews` certificates.
 async fn settled(seed: &Seed, manifest: &Manifest, renews: bool) -> Result<ControlPlane> {
-    let holds = |conditions: &[Condition], wanted: &[&str]| {
-        let Some(lacking) = wanted.iter().find(|one| !is_true(conditions, one)) else {
-            return Ok(());
-        };
-        let said = conditions.iter().find(|one| one.type_ == *lacking);
-        let why = said
-            .map(|it| it.message.clone())
-            .filter(|it| !it.is_empty());
-        Err(why.unwrap_or_else(|| "its operator has not reported on it yet".to_owned()))
-    };
     for pool in &manifest.node_pools {
         let is_so = |pool: &NodePool| {
             holds(
@@ -274,4 +264,40 @@ async fn settled(seed: &Seed, manifest: &Manifest, renews: bool) -> Result<Contr
     };
     seed.until(&manifest.control_planes[0].name_any(), is_so)
         .await
+}
+
+/// Fails with the message of the first of the `wanted` conditions that is not true.
+fn holds(conditions: &[Condition], wanted: &[&str]) -> std::result::Result<(), String> {
+    let Some(lacking) = wanted.iter().find(|one| !is_true(conditions, one)) else {
+        return Ok(());
+    };
+    let said = conditions.iter().find(|one| one.type_ == *lacking);
+    let why = said
+        .map(|it| it.message.clone())
+        .filter(|it| !it.is_empty());
+    Err(why.unwrap_or_else(|| "its operator has not reported on it yet".to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wait_quotes_the_message_of_a_condition_and_not_its_type() {
+        let conditions: Vec<Condition> = serde_json::from_value(serde_json::json!([
+            {"type": READY, "status": "True", "reason": "Ready", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"},
+            {"type": AGENTS_CONNECTED, "status": "False", "reason": "Silent", "message": "server-3 does not answer", "lastTransitionTime": "2026-01-01T00:00:00Z"},
+        ]))
+        .unwrap();
+        let why = |wanted: &[&str]| holds(&conditions, wanted).err();
+        assert_eq!(why(&[READY]), None);
+        assert_eq!(
+            why(&[READY, AGENTS_CONNECTED, UP_TO_DATE]).unwrap(),
+            "server-3 does not answer"
+        );
+        assert_eq!(
+            why(&[READY, UP_TO_DATE]).unwrap(),
+            "its operator has not reported on it yet"
+        );
+    }
 }
