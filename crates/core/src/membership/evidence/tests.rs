@@ -13,6 +13,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::domain::{ClusterId, MemberId};
+use crate::membership::check;
 use crate::membership::facts::Loss;
 use crate::membership::goal::Candidate;
 use crate::membership::round::Recorded;
@@ -57,7 +58,7 @@ fn name(member: u64) -> String {
 
 /// Differs from the machine's name, as it does for every member that has joined after the founding.
 fn member_name(member: u64) -> String {
-    format!("cp-{member}_1")
+    check::member_name(&name(member), 1)
 }
 
 /// Parsed as the etcd client does it.
