@@ -90,6 +90,13 @@ pub fn cluster(
         fs::copy(&program, server.file("/usr/bin/kubeadm"))?;
         kubeadm::prepare(server)?;
         write_files(server, index, serving, version)?;
+        // As a network plugin would. Otherwise a pod reaches only the API server of its own machine.
+        for other in (0..servers.len()).filter(|other| *other != index) {
+            let via = 11 + other;
+            server.shell_output(&format!(
+                "ip route add 10.244.{other}.0/24 via 10.0.0.{via}"
+            ))?;
+        }
     }
     for (index, server) in servers.iter().enumerate() {
         let command = if index == 0 {

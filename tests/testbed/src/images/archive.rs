@@ -17,6 +17,8 @@ use sha2::{Digest, Sha256};
 pub enum Entry {
     /// A copy of a file on this machine, with the given mode.
     File { source: PathBuf, mode: u32 },
+    /// A copy of a program on this machine, with the file capability to bind ports below 1024.
+    Server { source: PathBuf },
     /// A file with the given content.
     Text { content: String, mode: u32 },
     /// A directory with the given mode.
@@ -40,6 +42,12 @@ impl Layer {
                 mode: 0o755,
             },
         );
+        self
+    }
+
+    pub fn server(mut self, path: &str, source: impl Into<PathBuf>) -> Self {
+        let source = source.into();
+        self.entries.insert(path.into(), Entry::Server { source });
         self
     }
 
@@ -184,6 +192,16 @@ fn append(tar: &mut tar::Builder<impl Write>, path: &str, entry: &Entry) -> Resu
                 File::open(source).with_context(|| format!("open {}", source.display()))?;
             let mut header = header(file.metadata()?.len(), *mode);
             tar.append_data(&mut header, path, &mut file)?;
+        }
+        Entry::Server { source } => {
+            // What `setcap cap_net_bind_service=+ep` stores: revision 2 with the effective bit, then the sets.
+            let words = [0x0200_0001_u32, 1 << 10, 0, 0, 0].map(u32::to_le_bytes);
+            tar.append_pax_extensions([(
+                "SCHILY.xattr.security.capability",
+                words.as_flattened(),
+            )])?;
+            let (source, mode) = (source.clone(), 0o755);
+            append(tar, path, &Entry::File { source, mode })?;
         }
         Entry::Text { content, mode } => {
             let mut header = header(content.len() as u64, *mode);

@@ -175,9 +175,10 @@ fn layers(root: &Path, programs: &Programs) -> Result<BTreeMap<String, Layer>> {
             "pause".into(),
             Layer::default().file("pause", &programs.pause),
         ),
+        // As in the real image. Only containerd 2 lets every pod bind port 53.
         (
             "coredns".into(),
-            Layer::default().file("coredns", &programs.coredns),
+            Layer::default().server("coredns", &programs.coredns),
         ),
         ("tools".into(), tools(root)?),
     ]))
