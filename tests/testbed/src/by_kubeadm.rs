@@ -92,10 +92,8 @@ pub fn cluster(
         write_files(server, index, serving, version)?;
         // As a network plugin would. Otherwise a pod reaches only the API server of its own machine.
         for other in (0..servers.len()).filter(|other| *other != index) {
-            let via = 11 + other;
-            server.shell_output(&format!(
-                "ip route add 10.244.{other}.0/24 via 10.0.0.{via}"
-            ))?;
+            let (pods, via) = (pod_subnet_of(other), address_of(other));
+            server.shell_output(&format!("ip route add {pods} via {via}"))?;
         }
     }
     for (index, server) in servers.iter().enumerate() {
@@ -131,6 +129,14 @@ pub fn cluster(
     }
     wait_for_pods(site, serving, servers.len())?;
     Ok(balancer)
+}
+
+fn address_of(index: usize) -> String {
+    format!("10.0.0.{}", 11 + index)
+}
+
+fn pod_subnet_of(index: usize) -> String {
+    format!("10.244.{index}.0/24")
 }
 
 /// containerd 2 has imported the images by now.
@@ -169,7 +175,7 @@ fn wait_for_pods(site: &Servers, serving: usize, nodes: usize) -> Result<()> {
 fn write_files(server: &Machine, index: usize, serving: usize, version: &str) -> Result<()> {
     let token = format!("abcdef.{}", "0".repeat(16));
     let key = "0".repeat(64);
-    let address = format!("10.0.0.{}", 11 + index);
+    let (address, pods) = (address_of(index), pod_subnet_of(index));
     let local =
         format!("certificateKey: '{key}', localAPIEndpoint: {{advertiseAddress: {address}}}");
     let (endpoint, shared) = match serving {
@@ -201,7 +207,7 @@ fn write_files(server: &Machine, index: usize, serving: usize, version: &str) ->
     }
     let network = format!(
         r#"{{"cniVersion": "1.0.0", "name": "pods", "plugins": [{{"type": "bridge", "isDefaultGateway": true,
-            "ipam": {{"type": "host-local", "subnet": "10.244.{index}.0/24"}}}}]}}"#
+            "ipam": {{"type": "host-local", "subnet": "{pods}"}}}}]}}"#
     );
     let own = [
         ("/etc/kubeadm.yaml", &*config),
