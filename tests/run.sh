@@ -234,6 +234,8 @@ run_part() { # suite, target, name...
     case $suite-$target in
         # These check how long other objects wait, which we promise only for the release build.
         faults-seed) check "building the release" build/optimized.sh seedbed seedbed ;;
+        # The catalogue and the model each run many clusters. Together they starve the seed, and operators lose their Leases.
+        faults-etcd) run+=(--test-threads=1) ;;
         # These mostly wait for API servers and machines.
         *-seed | *-e2e) run+=(--test-threads=$((2 * $(nproc)))) ;;
         oracles-*) [ "${SEEDBED_SOAK:-}" != 1 ] || run+=(--include-ignored) ;;
