@@ -8,6 +8,8 @@ use serde_json::{Value, json};
 
 use super::{NAME, Trial};
 
+const MACHINE_LOST: &str = "seedbed.dev/machine-lost";
+
 impl Trial<'_> {
     /// Merges into the ControlPlane's spec.
     pub async fn spec(&self, patch: &Value) -> Result<()> {
@@ -38,6 +40,11 @@ impl Trial<'_> {
     /// Annotates the machine-config Secret.
     pub async fn annotate(&self, machine: &str, key: &str, value: &str) -> Result<()> {
         self.sight.fault(format!("{machine}: {key}={value}"));
+        self.patch_annotation(machine, key, Some(value)).await
+    }
+
+    /// `None` removes the annotation.
+    async fn patch_annotation(&self, machine: &str, key: &str, value: Option<&str>) -> Result<()> {
         let patch = json!({"metadata": {"annotations": {key: value}}});
         let name = format!("{NAME}-{machine}");
         self.space.patch::<Secret>(&name, &patch).await.map(drop)
@@ -45,7 +52,12 @@ impl Trial<'_> {
 
     /// Confirms that a machine is lost, as a person would.
     pub async fn confirm_lost(&self, machine: &str) -> Result<()> {
-        self.annotate(machine, "seedbed.dev/machine-lost", "powered off")
-            .await
+        self.annotate(machine, MACHINE_LOST, "powered off").await
+    }
+
+    /// Takes that back, so that the machine can be a member again.
+    pub async fn withdraw_loss(&self, machine: &str) -> Result<()> {
+        self.sight.fault(format!("{machine}: {MACHINE_LOST}-"));
+        self.patch_annotation(machine, MACHINE_LOST, None).await
     }
 }

@@ -91,6 +91,7 @@ struct Been {
     /// The machine that was taken out for `m-4`, if any.
     replaced: Option<String>,
     frozen: Vec<String>,
+    confirmed_lost: Vec<String>,
 }
 
 /// Plays one walk.
@@ -154,7 +155,10 @@ async fn take(trial: &mut Trial<'_>, step: Step, machine: &str, been: &mut Been)
             trial.kill_operator().await?;
             trial.start_operator("one").await?;
         }
-        Step::ConfirmLost if !host.is_on() => trial.confirm_lost(machine).await?,
+        Step::ConfirmLost if !host.is_on() => {
+            trial.confirm_lost(machine).await?;
+            been.confirmed_lost.push(machine.to_owned());
+        }
         Step::Reimage if !been.reimaged && everybody_well(trial) => {
             been.reimaged = true;
             been.frozen.retain(|name| name != machine);
@@ -255,6 +259,11 @@ async fn recover(trial: &mut Trial<'_>, been: &mut Been) -> Result<String> {
     loop {
         boot_what_is_published(trial, been).await?;
         let (voters, learners) = (trial.voters(), trial.learners());
+        // A machine that is confirmed lost gets no new member until a person takes that back.
+        let is_missing = |name: &mut String| wanted.contains(name) && !voters.contains(name);
+        for machine in been.confirmed_lost.extract_if(.., is_missing) {
+            trial.withdraw_loss(&machine).await?;
+        }
         let healthy = trial
             .journal
             .condition("EtcdHealthy")
