@@ -15,8 +15,15 @@ use crate::ops::wait::{Wait, Waiter};
 use crate::ops::{Result, operator};
 use crate::reporter::say;
 
-const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
-const REJOINING: &str = "seedbed.dev/rejoining";
+/// Keys and effects.
+type Taints = &'static [(&'static str, &'static str)];
+
+const OUT_OF_SERVICE: Taints = &[("node.kubernetes.io/out-of-service", "NoExecute")];
+/// The operator tolerates every `NoSchedule`, and could not start on such a Node to bring it back.
+const REJOINING: Taints = &[
+    ("seedbed.dev/rejoining", "NoSchedule"),
+    ("seedbed.dev/rejoining", "PreferNoSchedule"),
+];
 /// The value of these taints, which tells them from those that a person has set.
 const OURS: &str = "seedbed-restore";
 /// Kubernetes deletes the pods of such a Node within 20 s.
@@ -49,15 +56,13 @@ pub(super) async fn fence(rescue: &Rescue<'_>, approved: &Approved) -> Result<()
             let name = &machine.host.name;
             match role(name) {
                 Some(RestoreRole::Off) => {
-                    set_taint(&api, name, Some((OUT_OF_SERVICE, "NoExecute"))).await?;
+                    set_taints(&api, name, OUT_OF_SERVICE).await?;
                     set_unready(&api, name).await?;
                 }
-                Some(RestoreRole::Rejoins) => {
-                    set_taint(&api, name, Some((REJOINING, "NoSchedule"))).await?
-                }
+                Some(RestoreRole::Rejoins) => set_taints(&api, name, REJOINING).await?,
                 None if machine.is_blank() => gone.push(name.clone()),
                 // A backup may have been taken during an earlier rescue.
-                _ => set_taint(&api, name, None).await?,
+                _ => set_taints(&api, name, &[]).await?,
             }
         }
         for name in gone {
@@ -73,8 +78,8 @@ pub(super) async fn fence(rescue: &Rescue<'_>, approved: &Approved) -> Result<()
     Ok(rescue.cluster.wait(rescue.site.name(), fence).await?)
 }
 
-/// Gives a Node the taint with this key and effect, in place of any other of ours.
-async fn set_taint(api: &Api<Node>, name: &str, wanted: Option<(&str, &str)>) -> Result<(), Wait> {
+/// Gives a Node these taints, in place of any others of ours.
+async fn set_taints(api: &Api<Node>, name: &str, wanted: Taints) -> Result<(), Wait> {
     let Some(mut node) = api.get_opt(name).await? else {
         return Ok(());
     };
@@ -85,15 +90,13 @@ async fn set_taint(api: &Api<Node>, name: &str, wanted: Option<(&str, &str)>) ->
         .get_or_insert_default();
     let before = taints.clone();
     taints.retain(|taint| taint.value.as_deref() != Some(OURS));
-    if let Some((key, effect)) =
-        wanted.filter(|(key, _)| taints.iter().all(|taint| taint.key != *key))
-    {
-        taints.push(Taint {
+    if (taints.iter()).all(|taint| wanted.iter().all(|(key, _)| taint.key != *key)) {
+        taints.extend(wanted.iter().map(|&(key, effect)| Taint {
             key: key.to_owned(),
             value: Some(OURS.to_owned()),
             effect: effect.to_owned(),
             time_added: None,
-        });
+        }));
     }
     if *taints != before {
         api.replace(name, &PostParams::default(), &node).await?;
@@ -167,7 +170,7 @@ pub(super) async fn unfence(rescue: &Rescue<'_>, approved: &Approved) -> Result<
         {
             say(&row.name, &format!("warning: {why}"));
         }
-        let untaint = async |client| set_taint(&Api::all(client), &row.name, None).await;
+        let untaint = async |client| set_taints(&Api::all(client), &row.name, &[]).await;
         rescue.cluster.wait(&row.name, untaint).await?;
     }
     // The operator's first backup has the taints.
@@ -183,4 +186,24 @@ pub(super) async fn unfence(rescue: &Rescue<'_>, approved: &Approved) -> Result<
             .map(drop)?)
     };
     Ok(rescue.cluster.wait(name, back_up).await?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_operator_avoids_nodes_whose_kubelets_have_no_api_server() {
+        let objects = operator::objects("clusters").unwrap();
+        let deployment = objects.iter().find(|one| one["kind"] == "Deployment");
+        let tolerations = &deployment.unwrap()["spec"]["template"]["spec"]["tolerations"];
+        let is_tolerated = |effect: &str| {
+            let mut all = tolerations.as_array().unwrap().iter();
+            all.any(|one| one.get("effect").is_none_or(|its| its == effect))
+        };
+        for taints in [OUT_OF_SERVICE, REJOINING] {
+            let repels = taints.iter().any(|(_, effect)| !is_tolerated(effect));
+            assert!(repels, "{taints:?}");
+        }
+    }
 }
