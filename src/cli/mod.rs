@@ -291,6 +291,14 @@ mod tests {
     }
 
     #[test]
+    fn reset_needs_no_cluster_and_takes_flags_anywhere() {
+        for typed in ["seedbed reset cp-2", "seedbed reset prod -n a cp-2"] {
+            let parsed = Cli::command().try_get_matches_from(typed.split(' '));
+            assert!(parsed.is_ok(), "{typed}");
+        }
+    }
+
+    #[test]
     fn the_namespace_may_come_before_the_command() {
         for (typed, read) in [
             ("-n a backup now prod", "backup now prod -n a"),

@@ -31,18 +31,19 @@ const RELEASE: Duration = Duration::from_mins(30);
 /// etcd data and backups over SSH. Binaries, images and mounted volumes stay. You are asked to type the machine's name.
 #[derive(Args)]
 pub(super) struct Reset {
-    /// Name of a ControlPlane, or else of an EtcdCluster, or else of a NodePool.
+    // With clap's `allow_missing_positional`, no flag could stand between these two.
+    /// A machine of the only cluster. With MACHINE: a ControlPlane, EtcdCluster or NodePool.
     name: String,
 
-    /// A machine of its spec.
-    machine: String,
+    /// A machine of that object.
+    machine: Option<String>,
 
     /// Afterwards let the machine join again, for seedbed deliver. Without a spare, etcd is one member short until then.
     #[arg(long = "return")]
     returns: bool,
 
     /// Erase the machine without telling any operator, whatever cluster it is in. If etcd needs its member, quorum is lost.
-    #[arg(long, requires = "file", conflicts_with = "returns")]
+    #[arg(long, requires_all = ["machine", "file"], conflicts_with = "returns")]
     force: bool,
 
     /// With --force: the manifest that has the object.
@@ -62,17 +63,20 @@ pub(super) struct Reset {
 }
 
 pub(super) async fn reset(args: Reset) -> Result<(), Box<dyn Error>> {
-    let (inventory, seed) = match args.file {
-        Some(file) => (of_manifest(file, &args.name)?, None),
+    let (object, machine) = match &args.machine {
+        Some(machine) => (Some(args.name.as_str()), machine),
+        None => (None, &args.name),
+    };
+    let (inventory, seed) = match args.file.zip(object) {
+        Some((file, name)) => (of_manifest(file, name)?, None),
         None => {
-            let (client, namespace) =
-                seed::locate(Some(&args.name), args.namespace.as_deref()).await?;
-            let inventory = Inventory::find(&client, &namespace, &args.name).await?;
+            let (client, namespace, name) = seed::choose(object, args.namespace.as_deref()).await?;
+            let inventory = Inventory::find(&client, &namespace, &name).await?;
             let seed = Requests::new(client, &namespace, &inventory);
             (inventory, Some(seed))
         }
     };
-    let host = inventory.host(&args.machine)?;
+    let host = inventory.host(machine)?;
     let (name, destination) = (&host.name, &host.destination);
     let gives_up = args.returns && inventory.lacks_spare;
     if gives_up && inventory.hosts.len() == 1 {
@@ -87,7 +91,8 @@ pub(super) async fn reset(args: Reset) -> Result<(), Box<dyn Error>> {
         );
     }
     let mut warning = format!(
-        "This erases Kubernetes on {name} ({destination}), with any etcd data and backups there."
+        "This erases Kubernetes on {name} of {} ({destination}), with any etcd data and backups there.",
+        inventory.name
     );
     if args.force {
         warning += " If etcd needs its member, quorum is lost.";
