@@ -75,7 +75,7 @@ pub(super) async fn restore(args: Restore, out: &mut impl Write) -> Result<()> {
         return print(out, &rescued(&site, done.as_ref()));
     }
     if args.backup.is_some() != args.identity.is_some() {
-        let message = "--backup and --identity need each other, unless --file is given\n";
+        let message = "with a separate seed, --backup and --identity need each other; for a cluster that manages itself, add -f with its manifest\n";
         clap::Error::raw(clap::error::ErrorKind::MissingRequiredArgument, message).exit();
     }
     let (client, namespace, name) =

@@ -135,6 +135,10 @@ fn withdraw_on_signal(client: &Client, namespace: &str, name: &str) -> std::io::
 /// Creates the EtcdRestore and the Secret that it owns. Returns its name.
 async fn create(request: &Request<'_>, client: &Client, namespace: &str) -> Result<String> {
     let kind = match connect::required_owner(client, namespace, request.cluster).await? {
+        Owner::ControlPlane(it) if it.status.iter().any(|it| it.self_hosted == Some(true)) => {
+            let name = request.cluster;
+            return Err(format!("{name} manages itself, so restore it over SSH, with its manifest: seedbed restore -f FILE").into());
+        }
         Owner::ControlPlane(_) => RestoredKind::ControlPlane,
         Owner::EtcdCluster(_) => RestoredKind::EtcdCluster,
     };

@@ -26,8 +26,8 @@ fn one_command_repairs_a_lost_quorum() {
         let restore = format!("{restore} --yes");
         found(site)?;
         refuses(site, &restore, "etcd has a quorum")?;
-        site.run("echo server-3 | seedbed reset prod server-3 -n clusters --return && seedbed deliver prod server-3 -n clusters --yes")?;
-        site.awaits("{.status.readyMachines} {.status.etcdMembers}", "3/3 3/3")?;
+        refuses(site, "seedbed restore", "prod manages itself")?;
+        replace_a_member(site)?;
         site.run("kubectl create configmap acknowledged")?;
         let [first, second, survivor, _] = &site.servers.servers[..] else {
             unreachable!()
@@ -280,6 +280,13 @@ fn commands_of_the_manual() -> Result<[String; 2]> {
         .try_into()
         .ok()
         .context("not two commands")
+}
+
+/// So that the cluster has a past.
+fn replace_a_member(site: &Site) -> Result<()> {
+    site.run("echo server-3 | seedbed reset server-3 --return && seedbed deliver prod server-3 -n clusters --yes")?;
+    site.awaits("{.status.readyMachines} {.status.etcdMembers}", "3/3 3/3")?;
+    Ok(())
 }
 
 pub fn is_whole(site: &Site, status: &str) -> Result<()> {
