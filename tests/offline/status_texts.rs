@@ -221,6 +221,16 @@ fn ready_without_a_network_plugin() {
 }
 
 #[test]
+fn the_command_for_a_node_that_is_not_ready_has_its_name() {
+    let mut state = State::ready();
+    let status = &mut state.control_plane["status"];
+    status["addons"] = json!([{"name": "network", "hash": "0", "objects": 1}]);
+    status["machines"][1]["nodeReady"] = json!(false);
+    let act = verdict(&state.view()).act;
+    assert!(act.ends_with("kubectl describe node 'cp-2'"), "{act}");
+}
+
+#[test]
 fn ready_with_an_older_version() {
     let mut state = State::ready();
     let why = "the kubelet of cp-2 is v1.37.0";

@@ -355,12 +355,13 @@ fn ready(view: &View, mut summary: Summary) -> Summary {
     } else {
         let unready: Vec<&str> = view.names(|one| one.node_ready == Some(false)).collect();
         let verb = if unready.len() == 1 { "is" } else { "are" };
+        let nodes: Vec<_> = unready.iter().map(|name| shell_word(name)).collect();
         let has_addons = view
             .status()
             .is_some_and(|status| !status.addons.is_empty());
         joined(unready).map(|unready| {
             if has_addons {
-                format!("see why {unready} {verb} not Ready, with kubectl describe node")
+                format!("see why {unready} {verb} not Ready; in that cluster, run kubectl describe node {}", nodes.join(" "))
             } else {
                 format!("install a network plugin (CNI) in the new cluster; if it has one, see why {unready} {verb} not Ready")
             }
