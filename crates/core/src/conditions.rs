@@ -108,7 +108,7 @@ reasons! {
     Paused
     /// Another seed manages the cluster, so the operator changes nothing. The message says how to bring it back.
     Moved
-    /// `seedbed move` has not finished bringing the cluster here. Run it again.
+    /// `seedbed move` or `seedbed adopt` is bringing the cluster here. If it has stopped, run it again.
     Moving
     /// The spec has an invalid value. The message names the field and the fix.
     InvalidSpec

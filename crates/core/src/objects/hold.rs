@@ -62,8 +62,8 @@ impl Hold {
         match self {
             Self::Paused => "spec.paused is set".to_owned(),
             Self::Moving => format!(
-                "seedbed move has not finished; run it again. If that has left this object out, delete it, or remove annotation \
-                 {ANNOTATION_MOVING}"
+                "seedbed move or adopt is bringing the cluster here; if it has stopped, run it again. If that has left this object \
+                 out, delete it, or remove annotation {ANNOTATION_MOVING}"
             ),
             Self::Moved(seed) => format!(
                 "the cluster has moved to {seed}; bring it back from there with seedbed move --to-kubeconfig. Only if that seed \
