@@ -37,27 +37,22 @@ impl Trial<'_> {
             .await
     }
 
-    /// Annotates the machine-config Secret.
-    pub async fn annotate(&self, machine: &str, key: &str, value: &str) -> Result<()> {
-        self.sight.fault(format!("{machine}: {key}={value}"));
-        self.patch_annotation(machine, key, Some(value)).await
-    }
-
-    /// `None` removes the annotation.
-    async fn patch_annotation(&self, machine: &str, key: &str, value: Option<&str>) -> Result<()> {
-        let patch = json!({"metadata": {"annotations": {key: value}}});
-        let name = format!("{NAME}-{machine}");
-        self.space.patch::<Secret>(&name, &patch).await.map(drop)
-    }
-
     /// Confirms that a machine is lost, as a person would.
     pub async fn confirm_lost(&self, machine: &str) -> Result<()> {
-        self.annotate(machine, MACHINE_LOST, "powered off").await
+        self.sight.fault(format!("{machine}: {MACHINE_LOST}"));
+        self.annotate_lost(machine, Some("powered off")).await
     }
 
     /// Takes that back, so that the machine can be a member again.
     pub async fn withdraw_loss(&self, machine: &str) -> Result<()> {
         self.sight.fault(format!("{machine}: {MACHINE_LOST}-"));
-        self.patch_annotation(machine, MACHINE_LOST, None).await
+        self.annotate_lost(machine, None).await
+    }
+
+    /// `None` removes the annotation from the machine-config Secret.
+    async fn annotate_lost(&self, machine: &str, reason: Option<&str>) -> Result<()> {
+        let patch = json!({"metadata": {"annotations": {MACHINE_LOST: reason}}});
+        let name = format!("{NAME}-{machine}");
+        self.space.patch::<Secret>(&name, &patch).await.map(drop)
     }
 }
