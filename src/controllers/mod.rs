@@ -43,7 +43,7 @@ mod relations;
 mod requeue;
 mod run;
 mod secret_index;
-mod self_hosted;
+pub(crate) mod self_hosted;
 mod triggers;
 mod unchanged;
 mod unreadable;

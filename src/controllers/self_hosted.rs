@@ -22,7 +22,8 @@ use crate::objects::hold::Hold;
 use crate::objects::names;
 use crate::workload::client::CALL_DEADLINE;
 
-fn is_self_hosted(object: &ControlPlane) -> bool {
+/// Whether the operator runs in the cluster of this control plane.
+pub(crate) fn is_self_hosted(object: &ControlPlane) -> bool {
     let status = object.status.as_ref();
     status.is_some_and(|status| status.self_hosted == Some(true))
 }

@@ -14,6 +14,7 @@ use super::wait::{Wait, Waiter};
 use super::{Result, identity, reason};
 use crate::conditions::READY;
 use crate::controllers::etcd_restore::DEADLINE;
+use crate::controllers::self_hosted::is_self_hosted;
 use crate::crd::{
     EtcdRestore, EtcdRestoreSpec, RestorePhase, RestorePlan, RestoreSource, RestoredBackup,
     RestoredCluster, RestoredKind, Survivors,
@@ -135,7 +136,7 @@ fn withdraw_on_signal(client: &Client, namespace: &str, name: &str) -> std::io::
 /// Creates the EtcdRestore and the Secret that it owns. Returns its name.
 async fn create(request: &Request<'_>, client: &Client, namespace: &str) -> Result<String> {
     let kind = match connect::required_owner(client, namespace, request.cluster).await? {
-        Owner::ControlPlane(it) if it.status.iter().any(|it| it.self_hosted == Some(true)) => {
+        Owner::ControlPlane(it) if is_self_hosted(&it) => {
             let name = request.cluster;
             return Err(format!("{name} manages itself, so restore it over SSH, with its manifest: seedbed restore -f FILE").into());
         }

@@ -14,6 +14,7 @@ use crate::controllers::etcd_cluster::memory::Context;
 use crate::controllers::etcd_cluster::{marks, probe};
 use crate::controllers::machines::agents::AgentTrust;
 use crate::controllers::machines::served::KUBELET_PORT;
+use crate::controllers::self_hosted::is_self_hosted;
 use crate::crd::rules::AGENT_PORT;
 use crate::crd::{
     ControlPlane, EtcdCluster, EtcdRestore, RestorePhase, RestorePlan, RestoreRole, RestoredKind,
@@ -249,13 +250,9 @@ impl Agents for Observed<'_> {
 pub async fn check_turn(observed: &Observed<'_>) -> Result<(), Stop<String>> {
     let (restore, cluster) = (observed.restore, &observed.cluster);
     let (name, status) = (cluster.name_any(), cluster.status.as_ref());
-    let hosts_us = observed
-        .control_plane
-        .as_ref()
-        .and_then(|of| of.status.as_ref()?.self_hosted);
     let obstacle = if status.is_none_or(|status| status.cluster_id.is_none()) {
         "has never run; if the seed was lost, delete it and run seedbed move --from-backup"
-    } else if hosts_us == Some(true) {
+    } else if observed.control_plane.as_ref().is_some_and(is_self_hosted) {
         "runs this operator, which would stop with it; run seedbed restore -f with its manifest"
     } else {
         ""
