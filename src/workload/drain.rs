@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 use super::apply::CALLS_AT_ONCE;
 use super::client::{CALL_DEADLINE, patch_params};
 use super::drain_rules::{DrainLimit, Phase, has_to_leave, refused};
+use super::kube_proxy;
 use super::node_view::{is_control_plane_node, is_cordoned_by_us, is_leaving};
 use super::nodes::node;
 use super::pages::pages;
@@ -73,6 +74,14 @@ pub async fn vacate(
     }
     cordon(client, node).await?;
     let (pods, are_all) = pods_on(client, &node.name_any()).await?;
+    let has_to_evict = pods
+        .iter()
+        .any(|pod| pod.metadata.deletion_timestamp.is_none());
+    if has_to_evict && limit.may_pause(started, now) && kube_proxy::is_starting(client, now).await?
+    {
+        let text = "waiting for kube-proxy to start on all Nodes before evicting pods";
+        return Ok(Some(text.to_owned()));
+    }
     let calls: Vec<_> = pods
         .iter()
         .filter(|pod| !limit.gives_up_on(pod, started, now))

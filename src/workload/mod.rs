@@ -7,7 +7,7 @@
 //!
 //! For node pools, this module writes bootstrap tokens (`tokens`), answers the certificate requests of machines that join and
 //! stores the certificates that the operator signs (`requests`), and removes Nodes (`drain`, by the rules in `drain_rules`).
-//! Other modules decide which tokens, answers and Nodes.
+//! Evictions wait while `kube_proxy` starts. Other modules decide which tokens, answers and Nodes.
 //!
 //! Before static pods restart with other images, kubelets pull these (`prepull`). Between two machines, every API server has to
 //! accept writes (`writes`), and a controller manager and a scheduler have to lead (`leaders`).
@@ -26,6 +26,7 @@ mod apply;
 pub mod client;
 mod dns;
 mod drain;
+pub(crate) mod kube_proxy;
 mod leaders;
 mod nodes;
 pub mod pages;

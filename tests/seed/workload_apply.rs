@@ -2,6 +2,7 @@
 //! The testbed's seed stands for the workload cluster.
 
 mod configurations;
+mod drains;
 mod marks;
 mod patches;
 mod refused;

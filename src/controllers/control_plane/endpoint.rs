@@ -17,8 +17,8 @@ use crate::kube_ext::read::get_opt;
 use crate::machine::host::Reach;
 use crate::objects::names::ANNOTATION_ACCEPT_ENDPOINT;
 use crate::resolve::control_plane::endpoint::{Endpoints, for_people};
-use crate::workload::Readiness;
 use crate::workload::client::CALL_DEADLINE;
+use crate::workload::{Readiness, kube_proxy};
 
 /// API servers reload a certificate, and forwarders start, within this time.
 const START: Duration = Duration::from_secs(45);
@@ -152,12 +152,7 @@ async fn is_rolled_out(client: &Client) -> bool {
     let Ok(found) = within(CALL_DEADLINE, get_opt(&api, "kube-proxy")).await else {
         return false;
     };
-    found.is_none_or(|found| {
-        let status = found.status.unwrap_or_default();
-        status.observed_generation == found.metadata.generation
-            && status.updated_number_scheduled.unwrap_or_default()
-                >= status.desired_number_scheduled
-    })
+    found.as_ref().is_none_or(kube_proxy::is_rolled_out)
 }
 
 fn own_server() -> Option<HostPort> {

@@ -46,6 +46,11 @@ impl DrainLimit {
         }
     }
 
+    /// Whether evictions may still wait for a better moment. At least half of the timeout is left for budgets.
+    pub fn may_pause(self, started: Timestamp, now: Timestamp) -> bool {
+        phase(started, self.timeout.min(DRAIN_TIMEOUT) / 2, now) == Phase::Evicting
+    }
+
     /// Whether a pod was told to end and has not, although both it and the drain have had their time. Its machine may be dead.
     pub fn gives_up_on(self, pod: &Pod, started: Timestamp, now: Timestamp) -> bool {
         let due = pod.metadata.deletion_timestamp.as_ref();
