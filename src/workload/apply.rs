@@ -1,6 +1,7 @@
 //! Brings the desired objects into the workload cluster.
 
 use futures::{StreamExt as _, stream};
+use jiff::Timestamp;
 use k8s_openapi::api::admissionregistration::v1::{
     ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding,
 };
@@ -16,7 +17,7 @@ use super::config_maps::{is_kept, keep_without_hash};
 use super::desired::{Desired, Stage};
 use super::difference::{difference, has_left_over};
 use super::pages::Weighed;
-use super::{FIELD_MANAGER, keep_running_pods, running_config};
+use super::{FIELD_MANAGER, keep_running_pods, restarts, running_config};
 use crate::bounds::Bound;
 use crate::kube_ext::apply::{dry_run, live, server_side_apply};
 use crate::kube_ext::call::CallError;
@@ -40,6 +41,8 @@ pub struct Applied {
     pub problems: Vec<ApplyProblem>,
     /// An object could not be read in time, which ended the pass.
     is_unanswered: bool,
+    /// CoreDNS stays as it is until kube-proxy has started.
+    pub(crate) awaits_kube_proxy: bool,
 }
 
 /// An object that could not be brought in place.
@@ -68,6 +71,7 @@ impl Applied {
             in_place: true,
             problems: Vec::new(),
             is_unanswered: false,
+            awaits_kube_proxy: false,
         }
     }
 
@@ -95,6 +99,13 @@ enum ObjectError {
     UnknownKind(String),
 }
 
+/// What a pass has done with one object.
+enum Brought {
+    Unchanged,
+    Written,
+    AwaitsKubeProxy,
+}
+
 impl ObjectError {
     fn is_unreachable(&self) -> bool {
         match self {
@@ -107,19 +118,39 @@ impl ObjectError {
 /// Reads every object and writes those that differ, stage by stage. An object that fails does not
 /// stop the others; a workload cluster that does not answer ends the pass.
 pub async fn apply(client: &Client, desired: &[Desired]) -> Applied {
+    pass(client, desired, None).await
+}
+
+/// The same for a cluster with applications: CoreDNS is not updated while kube-proxy restarts.
+pub(crate) async fn apply_in_turn(client: &Client, desired: &[Desired], now: Timestamp) -> Applied {
+    pass(client, desired, Some(now)).await
+}
+
+/// Without `now`, nothing waits.
+async fn pass(client: &Client, desired: &[Desired], now: Option<Timestamp>) -> Applied {
     let mut applied = Applied::settled();
     for stage in Stage::ALL {
         // Gathered first: a lazy closure over references keeps callers from being `Send`.
         let calls: Vec<_> = desired
             .iter()
             .filter(|object| object.stage == stage)
-            .map(|object| async move { (object, bring_in_place(client, object).await) })
+            .map(|object| async move { (object, bring_in_place(client, object, now).await) })
             .collect();
-        let mut outcomes = stream::iter(calls).buffered(CALLS_AT_ONCE);
+        // kube-proxy comes first, and CoreDNS has to see that it has changed.
+        let at_once = if stage == Stage::Addons {
+            1
+        } else {
+            CALLS_AT_ONCE
+        };
+        let mut outcomes = stream::iter(calls).buffered(at_once);
         while let Some((object, outcome)) = outcomes.next().await {
             match outcome {
-                Ok(false) => {}
-                Ok(true) => {
+                Ok(Brought::Unchanged) => {}
+                Ok(Brought::AwaitsKubeProxy) => {
+                    applied.in_place = false;
+                    applied.awaits_kube_proxy = true;
+                }
+                Ok(Brought::Written) => {
                     applied.written += 1;
                     applied.objects.push(object.to_string());
                 }
@@ -136,8 +167,12 @@ pub async fn apply(client: &Client, desired: &[Desired]) -> Applied {
     applied
 }
 
-/// Writes the object if it differs, and returns whether it did.
-async fn bring_in_place(client: &Client, desired: &Desired) -> Result<bool, ObjectError> {
+/// Writes the object if it differs.
+async fn bring_in_place(
+    client: &Client,
+    desired: &Desired,
+    now: Option<Timestamp>,
+) -> Result<Brought, ObjectError> {
     let resource = resource(desired)?;
     let (namespace, name) = (desired.namespace(), desired.name());
     let live = live(client, &resource, namespace, name, CALL_DEADLINE).await;
@@ -149,14 +184,20 @@ async fn bring_in_place(client: &Client, desired: &Desired) -> Result<bool, Obje
             || (difference(&object, live).is_none() && !has_left_over(&object, live, FIELD_MANAGER))
     };
     if live.as_ref().is_some_and(is_in_place) {
-        return Ok(false);
+        return Ok(Brought::Unchanged);
     }
+    let replaces_dns = live.is_some() && (desired.kind(), name) == ("Deployment", "coredns");
     // Free the memory before the next call: others decide how large the live object is.
     drop(live);
+    if let Some(now) = now.filter(|_| replaces_dns)
+        && restarts::holds_dns(client, now).await?
+    {
+        return Ok(Brought::AwaitsKubeProxy);
+    }
     let stored =
         server_side_apply(client, &resource, &object, FIELD_MANAGER, CALL_DEADLINE).await?;
     match difference(&object, &stored) {
-        None => Ok(true),
+        None => Ok(Brought::Written),
         Some(path) => Err(ObjectError::KeptOtherwise(path)),
     }
 }
@@ -266,6 +307,7 @@ mod tests {
 
     use super::*;
     use crate::domain::ControlPlane;
+    use crate::kube_ext::fixture::served;
     use crate::pki::fixture::control_plane;
     use crate::workload::addons;
 
@@ -311,6 +353,38 @@ mod tests {
         let said = refused(true).await;
         let expected = "Deployment kube-system/coredns: no answer within 5 s, probably because of an admission webhook";
         assert!(said.starts_with(expected), "{said}");
+    }
+
+    /// Whether an outdated CoreDNS waits, this long after Seedbed has updated kube-proxy, whose pods keep being replaced.
+    async fn dns_waits(seconds: i64) -> bool {
+        let now = Timestamp::from_second(seconds).unwrap();
+        let client = served(move |method, address| {
+            let writes = json!([
+                {"manager": FIELD_MANAGER, "time": Timestamp::UNIX_EPOCH},
+                {"manager": "kube-controller-manager", "time": now},
+            ]);
+            let status = json!({"desiredNumberScheduled": 99, "updatedNumberScheduled": 1});
+            match (method, address.contains("/daemonsets/")) {
+                ("GET", true) => (
+                    200,
+                    json!({"metadata": {"managedFields": writes}, "status": status}),
+                ),
+                _ => (200, json!({"metadata": {"name": "outdated"}})),
+            }
+        });
+        let mut objects = addons(&control_plane(1)).unwrap();
+        objects.retain(|object| object.kind() == "Deployment");
+        let applied = apply_in_turn(&client, &objects, now).await;
+        assert!(!applied.in_place);
+        // After a write, the answer still differs.
+        assert_eq!(applied.problems.is_empty(), applied.awaits_kube_proxy);
+        applied.awaits_kube_proxy
+    }
+
+    #[tokio::test]
+    async fn core_dns_is_updated_after_kube_proxy_but_does_not_wait_for_ever() {
+        assert!(dns_waits(0).await && dns_waits(299).await);
+        assert!(!dns_waits(300).await);
     }
 
     /// Guides to network plugins and load balancers tell people to edit it, and kubeadm keeps that, too.

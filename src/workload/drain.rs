@@ -14,10 +14,10 @@ use serde_json::{Value, json};
 use super::apply::CALLS_AT_ONCE;
 use super::client::{CALL_DEADLINE, patch_params};
 use super::drain_rules::{DrainLimit, Phase, has_to_leave, refused};
-use super::kube_proxy;
 use super::node_view::{is_control_plane_node, is_cordoned_by_us, is_leaving};
 use super::nodes::node;
 use super::pages::pages;
+use super::restarts;
 use crate::bounds::Bound;
 use crate::domain::{NodeName, rfc3339, untrusted};
 use crate::kube_ext::call::{CallError, send, within};
@@ -77,10 +77,13 @@ pub async fn vacate(
     let has_to_evict = pods
         .iter()
         .any(|pod| pod.metadata.deletion_timestamp.is_none());
-    if has_to_evict && limit.may_pause(started, now) && kube_proxy::is_starting(client, now).await?
+    if has_to_evict
+        && limit.may_pause(started, now)
+        && let Some(addon) = restarts::before_evictions(client, now).await?
     {
-        let text = "waiting for kube-proxy to start on all Nodes before evicting pods";
-        return Ok(Some(text.to_owned()));
+        return Ok(Some(format!(
+            "waiting for {addon} to start before evicting pods"
+        )));
     }
     let calls: Vec<_> = pods
         .iter()

@@ -7,7 +7,7 @@
 //!
 //! For node pools, this module writes bootstrap tokens (`tokens`), answers the certificate requests of machines that join and
 //! stores the certificates that the operator signs (`requests`), and removes Nodes (`drain`, by the rules in `drain_rules`).
-//! Evictions wait while `kube_proxy` starts. Other modules decide which tokens, answers and Nodes.
+//! Other modules decide which tokens, answers and Nodes. `restarts` says when evictions and CoreDNS wait for kube-proxy.
 //!
 //! Before static pods restart with other images, kubelets pull these (`prepull`). Between two machines, every API server has to
 //! accept writes (`writes`), and a controller manager and a scheduler have to lead (`leaders`).
@@ -26,12 +26,12 @@ mod apply;
 pub mod client;
 mod dns;
 mod drain;
-pub(crate) mod kube_proxy;
 mod leaders;
 mod nodes;
 pub mod pages;
 mod prepull;
 mod requests;
+pub(crate) mod restarts;
 pub(crate) mod rotation;
 mod system_pods;
 #[cfg(test)]
@@ -41,8 +41,8 @@ mod upload_certs;
 mod writes;
 
 pub(crate) use addon_client::{AddonClient, AddonWrite};
-pub(crate) use apply::would_write;
 pub use apply::{Applied, ApplyProblem, apply, refused_workload};
+pub(crate) use apply::{apply_in_turn, would_write};
 pub use client::{
     ClientError, Readiness, ask, connect, connect_to, listens, readyz, served_version,
 };

@@ -18,7 +18,7 @@ use crate::machine::host::Reach;
 use crate::objects::names::ANNOTATION_ACCEPT_ENDPOINT;
 use crate::resolve::control_plane::endpoint::{Endpoints, for_people};
 use crate::workload::client::CALL_DEADLINE;
-use crate::workload::{Readiness, kube_proxy};
+use crate::workload::{Readiness, restarts};
 
 /// API servers reload a certificate, and forwarders start, within this time.
 const START: Duration = Duration::from_secs(45);
@@ -152,7 +152,7 @@ async fn is_rolled_out(client: &Client) -> bool {
     let Ok(found) = within(CALL_DEADLINE, get_opt(&api, "kube-proxy")).await else {
         return false;
     };
-    found.as_ref().is_none_or(kube_proxy::is_rolled_out)
+    found.as_ref().is_none_or(restarts::is_rolled_out)
 }
 
 fn own_server() -> Option<HostPort> {

@@ -30,6 +30,8 @@ pub struct Live {
     pub gone: Vec<NodeName>,
     /// kubeadm's objects, and the labels and taints of Nodes, are in place.
     pub objects_in_place: bool,
+    /// CoreDNS is outdated, and stays so until kube-proxy has started.
+    pub awaits_kube_proxy: bool,
     /// Reports of the agents, and the certificates that machines serve.
     pub answers: MachineAnswers,
     /// The revision that each machine was last seen to run, according to the status.

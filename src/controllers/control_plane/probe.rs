@@ -267,7 +267,8 @@ async fn bring_objects(
     if were_in_place(hash, OBJECTS_PERIOD, context) {
         return true;
     }
-    let applied = workload::apply(client, objects).await;
+    let applied = workload::apply_in_turn(client, objects, context.clock.now()).await;
+    live.awaits_kube_proxy = applied.awaits_kube_proxy;
     let were_ever = were_in_place(hash, Duration::MAX, context);
     if were_ever && !applied.objects.is_empty() {
         let event = restored_objects(&applied.objects);

@@ -352,6 +352,8 @@ fn published(conditions: &mut Conditions, facts: &Facts<'_>, resolved: &Resolved
         Reason::MachinesInUse
     } else if let Some((reason, _)) = changing {
         reason
+    } else if live.awaits_kube_proxy && lacking.len() == 1 {
+        Reason::WorkloadPending
     } else if stored.is_some_and(|stored| stored.version.is_some()) {
         Reason::Degraded
     } else if live.api_servers.values().all(Option::is_none) {
@@ -386,6 +388,9 @@ pub fn lacking<'a>(machines: impl IntoIterator<Item = &'a Machine>, live: &Live)
     });
     let mut lacking: Vec<String> = machines.collect();
     lacking.extend(live.problems.iter().cloned());
+    if live.awaits_kube_proxy {
+        lacking.push("waiting for kube-proxy to start before updating CoreDNS".to_owned());
+    }
     if lacking.is_empty() && !live.objects_in_place {
         lacking.push("kubeadm's objects are not all in place yet".to_owned());
     }

@@ -1,9 +1,9 @@
-//! Evictions wait while kube-proxy starts. The seed has no controller manager, so this writes the DaemonSet's status.
+//! Evictions wait while kube-proxy or CoreDNS starts. The seed has no controller manager, so this writes their status.
 
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
-use k8s_openapi::api::apps::v1::DaemonSet;
+use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
 use k8s_openapi::api::core::v1::{Node, Pod, ServiceAccount};
 use kube::api::{Patch, PatchParams, PostParams};
 use kube::{Api, Client};
@@ -14,7 +14,7 @@ use testbed::{Seed, StateDir, seed};
 use super::{apply, client_of, objects, of_the_seed};
 
 #[tokio::test]
-async fn evictions_wait_for_kube_proxy_but_not_for_ever() {
+async fn evictions_wait_for_addons_but_not_for_ever() {
     let state = StateDir::for_test("workload-drains").unwrap();
     let options = seed::Options {
         controller_manager: false,
@@ -45,6 +45,28 @@ async fn evictions_wait_for_kube_proxy_but_not_for_ever() {
     tokio::time::sleep(Duration::from_secs(10)).await;
     report(&client, 2, 2).await;
     assert!(!is_evicted(&client, "next-node", [112, 0, 600]).await);
+
+    report(&client, 3, 3).await;
+    let deployments: Api<Deployment> = Api::namespaced(client.clone(), "kube-system");
+    for (name, available, later, expected) in [
+        ("dns-is-updating", 1, 40, false),
+        ("dns-is-stuck", 1, 130, true),
+        ("dns-is-updated", 2, 40, true),
+    ] {
+        let status = json!({"status": {
+            "observedGeneration": 1, "replicas": 2, "updatedReplicas": 2, "readyReplicas": available, "availableReplicas": available,
+        }});
+        let (params, patch) = (PatchParams::default(), Patch::Merge(status));
+        deployments
+            .patch_status("coredns", &params, &patch)
+            .await
+            .unwrap();
+        assert_eq!(
+            is_evicted(&client, name, [later, 0, 600]).await,
+            expected,
+            "{name}"
+        );
+    }
 }
 
 /// Reports how many of three pods of kube-proxy are updated and ready.
@@ -83,6 +105,10 @@ async fn is_evicted(client: &Client, name: &str, [later, drained, timeout]: [u32
     let pod = pods.get(name).await.unwrap();
     let is_ending = pod.metadata.deletion_timestamp.is_some();
     let left = left.unwrap();
-    assert_eq!(left.contains("kube-proxy to start"), !is_ending, "{left}");
+    assert_eq!(
+        left.contains("to start before evicting"),
+        !is_ending,
+        "{left}"
+    );
     is_ending
 }
