@@ -90,7 +90,7 @@ fn one_command_repairs_a_lost_quorum() {
             "etcd was founded more than once"
         );
         site.run("kubectl get configmap acknowledged")?;
-        [first, second].into_iter().try_for_each(Machine::boot)?;
+        turn_on_together(&site.servers.servers[..2])?;
         is_whole(site, &status)
     });
 }
@@ -287,6 +287,20 @@ fn replace_a_member(site: &Site) -> Result<()> {
     site.run("echo server-3 | seedbed reset server-3 --return && seedbed deliver prod server-3 -n clusters --yes")?;
     site.awaits("{.status.readyMachines} {.status.etcdMembers}", "3/3 3/3")?;
     Ok(())
+}
+
+/// Two lost servers are a majority of the old cluster. Until Seedbed has stopped it, its API may answer, with a status from before
+/// the loss in which all is well.
+pub fn turn_on_together(lost: &[Machine]) -> Result<()> {
+    lost.iter().try_for_each(Machine::boot)?;
+    block_until("the old data to be moved aside", MACHINES_LIMIT, || {
+        let is_aside = |server: &Machine| {
+            server
+                .shell_output("ls -d /var/lib/etcd/member.*")
+                .map(drop)
+        };
+        lost.iter().try_for_each(is_aside)
+    })
 }
 
 pub fn is_whole(site: &Site, status: &str) -> Result<()> {

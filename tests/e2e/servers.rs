@@ -180,7 +180,7 @@ fn a_cluster_upgrades_itself_to_the_next_minor_release_and_is_rescued_with_it() 
             "servers",
             &site.run("seedbed restore -f cluster.yaml --yes --lost server-1 --lost server-2")?,
         );
-        servers[..2].iter().try_for_each(Machine::boot)?;
+        rescue::turn_on_together(&servers[..2])?;
         rescue::is_whole(site, "seedbed status -f cluster.yaml")?;
         block_until(
             "the release from before the rescue",
