@@ -1,6 +1,7 @@
 //! Founds etcd anew. The operator's planner decides; here it gets its facts from the machines instead of a seed.
 
 use std::collections::BTreeSet;
+use std::future::ready;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -32,6 +33,8 @@ use crate::versions::etcd_minor;
 
 /// How long each step waits for machines that a person has said are off.
 const GLANCE: Duration = Duration::from_millis(700);
+/// How often a step may fail, because an agent restarts or is too busy to answer.
+const RETRIES: usize = 2;
 
 /// The machines of one restore, as they have just answered.
 struct Observed<'a> {
@@ -291,6 +294,7 @@ pub(super) async fn replace(rescue: &Rescue<'_>, approved: &Approved) -> Result<
         uid,
         machines,
     };
+    let mut failures = 0;
     loop {
         let decide = async || next_step(rescue, approved, &mut observed, &taken).await;
         let waiter = Waiter::new(site.name(), TIMEOUT);
@@ -306,7 +310,13 @@ pub(super) async fn replace(rescue: &Rescue<'_>, approved: &Approved) -> Result<
             }
             _ => {
                 say(site.name(), &words);
-                step(&words, carry_out(rescue, approved, &observed, &next)).await?;
+                let done = carry_out(rescue, approved, &observed, &next).await;
+                // The API may be down by now, so do not leave. The next report tells whether the order has arrived.
+                if done.is_err() && failures < RETRIES {
+                    failures += 1;
+                    continue;
+                }
+                step(&words, ready(done)).await?;
             }
         }
         taken.push(next);
