@@ -3,13 +3,11 @@
 //! The operator's own policy decides, by the same facts, which `prediction` makes from what the seed knows.
 
 use std::error::Error;
-use std::iter;
 
 use jiff::Timestamp;
 use kube::ResourceExt;
 
-use super::noticed::{Served, noticed};
-use super::pool::{headline, machines};
+use super::pool::{headline, machines, notices};
 use super::prediction::{Prediction, Sides, once_installed, reboots, with_reports};
 use super::text::{Status, View};
 use crate::cli::output::Title;
@@ -85,13 +83,12 @@ pub(super) fn applied(
         phase => phase,
     };
     let plan = rollout.plan.as_ref();
-    let class = plan.and_then(|plan| plan.class);
     let status = Status {
         phase: Some(phase),
         headline: headline((!boots).then_some(phase), plan),
         releases: Vec::new(),
         machines: machines(&rows, Some(&rollout)),
-        noticed: noticed(Served::NodePool(&object.spec), class, iter::empty()),
+        noticed: notices(object, plan),
         messages: rollout.message.into_iter().collect(),
         is_up_to_date: !changes,
         hash: plan.map(|plan| plan.hash.clone()),
@@ -188,7 +185,7 @@ mod tests {
         );
         const MINOR: (&str, &str) = (
             "drain, fetch kubelet v1.37.1, restart kubelet and all static pods",
-            "move to other workers first, as PodDisruptionBudgets allow; those that are left after \
+            "move to other Nodes first, as PodDisruptionBudgets allow; those that are left after \
              10m are deleted\n",
         );
         let kubelet = json!({"config": {"maxPods": 200}});
@@ -234,6 +231,25 @@ mod tests {
         }
     }
 
+    #[test]
+    fn pods_move_only_if_their_worker_is_drained_and_final_budgets_delete_none() {
+        let (old, new) = ("v1.36.8", minimal::VERSION);
+        for (runs, rollout, says) in [
+            (old, json!({"drain": "Never"}), "restart on that machine\n"),
+            (new, json!({"drain": "Always"}), "after 10m are deleted\n"),
+            (
+                old,
+                json!({"onDrainTimeout": "Wait"}),
+                "the rollout waits for them\n",
+            ),
+        ] {
+            let kubelet = json!({"config": {"maxPods": 200}});
+            let differs = json!({"version": new, "kubelet": kubelet, "rollout": rollout});
+            let (text, _) = told(runs, &differs);
+            assert!(text.ends_with(says), "{text}");
+        }
+    }
+
     /// The plan includes what clients notice once it is installed.
     #[test]
     fn a_kubelet_that_somebody_has_yet_to_install_is_told() {
@@ -242,7 +258,7 @@ mod tests {
         let (text, code) = told("v1.36.8", &manual);
         for says in [
             ": held, v1.36.8 to v1.37.1\n  w-1  outdated, next: drain, use installed kubelet v1.37.1, restart ",
-            "pods  move to other workers first",
+            "pods  move to other Nodes first",
             "\nw-1: its kubelet is v1.36.8: install v1.37.1, and it restarts with that; w-2: ",
         ] {
             assert!(text.contains(says), "{text}");

@@ -1,12 +1,12 @@
 //! What clients notice when a machine changes, and for how long. That depends on the spec, and on
 //! what the plan restarts there. Pure.
 
-use crate::crd::{ControlPlaneSpec, EtcdClusterSpec, NodePoolSpec, RolloutClass};
+use crate::crd::{ControlPlaneSpec, EtcdClusterSpec, NodePoolSpec, OnDrainTimeout, RolloutClass};
 use crate::machine::{MachinePod, RestartStep};
 use crate::membership::quorum;
 use crate::resolve::control_plane::shutdown_delay;
 use crate::resolve::node_pool::DRAIN_TIMEOUT;
-use crate::rollout::PlanStep;
+use crate::rollout::{Drain, PlanStep};
 
 /// How long an API server usually takes to answer again, in seconds: minimum and maximum.
 const API_SERVER: (u32, u32) = (5, 20);
@@ -18,6 +18,8 @@ const LEADER_MOVES: &str =
     "wait for less than a second when etcd's leader moves; one that is under way then may fail";
 
 const NO_DOWNTIME: &str = "no downtime";
+
+const PODS_MOVE: &str = "move to other Nodes first, as PodDisruptionBudgets allow";
 
 /// While a kubelet restarts.
 const EXEC_FAILS: &str = "keep running; kubectl exec and logs fail there for some seconds";
@@ -56,7 +58,7 @@ pub(super) fn noticed<'a>(
     let notices = match served {
         Served::ControlPlane(spec) => of_control_plane(spec, &restarts),
         Served::EtcdCluster(spec) => of_etcd_cluster(spec, &restarts),
-        Served::NodePool(spec) => vec![("pods", pods_of_worker(spec, class))],
+        Served::NodePool(spec) => vec![("pods", pods_of_worker(spec, &restarts))],
     };
     if notices.is_empty() {
         return "clients notice nothing\n".to_owned();
@@ -75,6 +77,20 @@ impl Restarts {
     fn ends(&self, pod: MachinePod) -> bool {
         let is_of_it = |step: &PlanStep| step.pod() == Some(pod);
         self.class >= RolloutClass::AllPods || self.steps.iter().any(is_of_it)
+    }
+
+    /// What happens to the pods on the machine, unless they keep running. A drain ends with `then` after its `timeout`.
+    fn disruption(&self, timeout: &str, then: OnDrainTimeout) -> Option<String> {
+        let is_drained = self.steps.contains(&PlanStep::Drain(Drain::Evict));
+        Some(match (is_drained.then_some(then), self.class) {
+            (Some(OnDrainTimeout::Wait), _) => format!("{PODS_MOVE}; the rollout waits for them"),
+            (Some(OnDrainTimeout::Delete), _) => {
+                format!("{PODS_MOVE}; those that are left after {timeout} are deleted")
+            }
+            (None, RolloutClass::Machine) => "stop on that machine".to_owned(),
+            (None, RolloutClass::AllPods) => "restart on that machine".to_owned(),
+            (None, _) => return None,
+        })
     }
 
     /// How long the API server of a machine usually takes to answer again after it has closed its
@@ -155,22 +171,20 @@ fn api(spec: &ControlPlaneSpec, restarts: &Restarts) -> String {
 
 /// What happens to pods on a control-plane machine, if anything.
 fn pods(spec: &ControlPlaneSpec, restarts: &Restarts) -> Option<String> {
+    if let Some(disruption) = restarts.disruption(DRAIN_TIMEOUT, spec.on_drain_timeout()) {
+        return Some(disruption);
+    }
+    // The kubelet asks this API server whether a request is allowed.
+    if restarts.ends(MachinePod::ApiServer) {
+        let (_, most) = restarts.api_server_away(spec);
+        return Some(format!(
+            "keep running; kubectl exec and logs may fail there, usually for less than {most} s"
+        ));
+    }
     let mut steps = restarts.steps.iter();
     let has_kubelet =
         steps.any(|step| matches!(step, PlanStep::Agent(RestartStep::Kubelet { .. })));
-    Some(match restarts.class {
-        RolloutClass::Machine => "stop on that machine".to_owned(),
-        RolloutClass::AllPods => "restart on that machine".to_owned(),
-        // The kubelet asks this API server whether a request is allowed.
-        _ if restarts.ends(MachinePod::ApiServer) => {
-            let (_, most) = restarts.api_server_away(spec);
-            format!(
-                "keep running; kubectl exec and logs may fail there, usually for less than {most} s"
-            )
-        }
-        _ if has_kubelet => EXEC_FAILS.to_owned(),
-        _ => return None,
-    })
+    has_kubelet.then(|| EXEC_FAILS.to_owned())
 }
 
 fn of_etcd_cluster(spec: &EtcdClusterSpec, restarts: &Restarts) -> Vec<Notice> {
@@ -188,16 +202,12 @@ fn of_etcd_cluster(spec: &EtcdClusterSpec, restarts: &Restarts) -> Vec<Notice> {
     }
 }
 
-fn pods_of_worker(spec: &NodePoolSpec, class: RolloutClass) -> String {
+fn pods_of_worker(spec: &NodePoolSpec, restarts: &Restarts) -> String {
     let drain = spec.drain.as_ref();
     let timeout = drain.and_then(|drain| drain.timeout.as_deref());
-    match class {
-        RolloutClass::Kubelet => EXEC_FAILS.to_owned(),
-        _ => format!(
-            "move to other workers first, as PodDisruptionBudgets allow; those that are left after {} are deleted",
-            timeout.unwrap_or(DRAIN_TIMEOUT)
-        ),
-    }
+    restarts
+        .disruption(timeout.unwrap_or(DRAIN_TIMEOUT), spec.on_drain_timeout())
+        .unwrap_or_else(|| EXEC_FAILS.to_owned())
 }
 
 #[cfg(test)]
@@ -320,7 +330,11 @@ mod tests {
         etcd.spec.size = 3;
         assert!(restart(&etcd).contains("etcd's leader moves"));
         let pool: NodePool = minimal::node_pool(json!({"spec": {"drain": {"timeout": "30m"}}}));
-        let text = told(Served::NodePool(&pool.spec), RolloutClass::AllPods, &[]);
+        let text = told(
+            Served::NodePool(&pool.spec),
+            RolloutClass::AllPods,
+            &["drain"],
+        );
         assert!(text.contains("after 30m"), "{text}");
     }
 }

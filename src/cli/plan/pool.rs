@@ -1,7 +1,6 @@
 //! What `seedbed plan` says about a NodePool. Pure.
 
 use std::collections::BTreeSet;
-use std::iter;
 
 use super::noticed::{Served, noticed};
 use super::text::{ON_BOOT, Progress, Status, View, phase_in_words, with_versions};
@@ -24,12 +23,19 @@ impl From<&NodePool> for View {
     }
 }
 
+/// What clients notice of a pool's plan.
+pub(super) fn notices(object: &NodePool, plan: Option<&WorkerPlan>) -> String {
+    let planned = plan.into_iter().flat_map(|plan| &plan.machines);
+    let steps = planned.flat_map(|planned| &planned.steps);
+    let class = plan.and_then(|plan| plan.class);
+    noticed(Served::NodePool(&object.spec), class, steps)
+}
+
 fn told(object: &NodePool, status: &NodePoolStatus) -> Status {
     let is_up_to_date = is_true(&status.conditions, UP_TO_DATE);
     let rollout = status.rollout.as_ref();
     let phase = rollout.map(|rollout| rollout.phase);
     let plan = rollout.and_then(|rollout| rollout.plan.as_ref());
-    let class = plan.and_then(|plan| plan.class);
     let changing = rollout.into_iter().flat_map(|rollout| &rollout.machines);
     let mut messages: Vec<String> = changing.map(progress).collect();
     messages.extend(rollout.and_then(|rollout| rollout.message.clone()));
@@ -38,7 +44,7 @@ fn told(object: &NodePool, status: &NodePoolStatus) -> Status {
         headline: headline(phase, plan),
         releases: Vec::new(),
         machines: machines(&status.machines, rollout),
-        noticed: noticed(Served::NodePool(&object.spec), class, iter::empty()),
+        noticed: notices(object, plan),
         messages,
         is_up_to_date,
         hash: plan.map(|plan| plan.hash.clone()),
@@ -157,7 +163,7 @@ mod tests {
             "NodePool clusters/workers: updating machines in place, v1.36.8 to v1.37.1\n  \
              w-1   is being changed: {steps}\n  w-10  has not joined yet\n  w-2   outdated: {steps}\n  \
              w-3   outdated, left out: nothing listens\n\
-             for each machine, clients notice:\n  pods  move to other workers first, as PodDisruptionBudgets \
+             for each machine, clients notice:\n  pods  move to other Nodes first, as PodDisruptionBudgets \
              allow; those that are left after 10m are deleted\nw-1: default/db-0 may not be evicted\n"
         );
         assert_eq!(text(&view), expected);
@@ -185,7 +191,7 @@ mod tests {
         let expected = "NodePool clusters/workers: reimaging machines one at a time, v1.36.8 to v1.37.1\n  \
              w-1   up to date\n  w-10  has not joined yet\n  \
              w-2   outdated, next: drain, boot from new user data\n  w-3   up to date\n\
-             for each machine, clients notice:\n  pods  move to other workers first, as PodDisruptionBudgets \
+             for each machine, clients notice:\n  pods  move to other Nodes first, as PodDisruptionBudgets \
              allow; those that are left after 10m are deleted\nmissing: w-10\n";
         assert_eq!((&*text(&imaged), exit_code(&imaged)), (expected, 1));
         let by_hand = view("OnBoot", "False", Value::Null);

@@ -111,13 +111,22 @@ fn what_needs_no_restart_what_needs_a_boot_and_who_is_asked_is_told() {
 #[test]
 fn an_upgrade_is_told_by_its_first_release_and_by_all_that_clients_notice() {
     let mut object: Value = minimal::three_machines(in_place(&["cp-1", "cp-2", "cp-3"], "v1.36.8"));
-    object["spec"]["endpoint"] = json!({"host": "198.18.0.10", "virtualIP": {}});
-    let (text, code) = told(object, "v1.36.8", &json!({"version": minimal::VERSION}));
+    let upgrade = json!({"version": minimal::VERSION});
+    let (text, _) = told(object.clone(), "v1.36.8", &upgrade);
+    assert!(text.contains(" restart on that machine\n"), "{text}");
+
+    let of_init = json!({"spec": {
+        "endpoint": {"host": "198.18.0.10", "virtualIP": {}},
+        "taints": [],
+        "rollout": {"onDrainTimeout": "Wait"},
+    }});
+    json_patch::merge(&mut object, &of_init);
+    let (text, code) = told(object, "v1.36.8", &upgrade);
     let headline = "updating machines in place, v1.36.8 to v1.37.1\n";
     assert!(text.contains(headline), "{text}");
     let first = "cp-1  outdated, next: stop kube-apiserver, restart etcd, restart kube-apiserver\n";
     assert!(text.contains(first), "{text}");
-    assert!(text.contains(" restart on that machine\n"), "{text}");
+    assert!(text.contains(" move to other Nodes first"), "{text}");
     assert_eq!(code, 1);
     let page = include_str!("../../../../docs/upgrades.md");
     assert!(page.contains(&text), "docs/upgrades.md lacks\n{text}");
