@@ -23,6 +23,7 @@ use crate::ops::state::State;
 use crate::ops::wait::Wait;
 use crate::reporter::say;
 use crate::resolve::control_plane::endpoint::{Endpoints, for_nodes};
+use crate::workload::restarts::has_no_old_pods;
 use crate::yaml;
 
 /// Name and namespace of the Helm release.
@@ -238,9 +239,8 @@ impl<'a> Operator<'a> {
         let runs = async |client: Client| {
             let api = Api::<Deployment>::namespaced(client, NAMESPACE);
             let found = api.get(RELEASE).await?;
+            let is_new = has_no_old_pods(&found);
             let status = found.status.unwrap_or_default();
-            let is_new = status.observed_generation == found.metadata.generation
-                && status.updated_replicas == status.replicas;
             let waiting = || {
                 Wait::For(format!(
                     "the operator to start; see kubectl -n {NAMESPACE} describe pods"

@@ -50,6 +50,13 @@ pub(crate) fn is_rolled_out(set: &DaemonSet) -> bool {
         && status.updated_number_scheduled.unwrap_or_default() >= status.desired_number_scheduled
 }
 
+/// Whether all its pods are of the current template.
+pub(crate) fn has_no_old_pods(deployment: &Deployment) -> bool {
+    let status = deployment.status.clone().unwrap_or_default();
+    status.observed_generation == deployment.metadata.generation
+        && status.updated_replicas == status.replicas
+}
+
 /// Whether a pod is being replaced, or has only just started, on any Node.
 fn is_starting(set: &DaemonSet, now: Timestamp) -> bool {
     let status = set.status.clone().unwrap_or_default();
@@ -61,9 +68,7 @@ fn is_starting(set: &DaemonSet, now: Timestamp) -> bool {
 /// Whether Seedbed has just changed it, and its pods are still being replaced.
 fn is_updating(dns: &Deployment, now: Timestamp) -> bool {
     let status = dns.status.clone().unwrap_or_default();
-    let is_done = status.observed_generation == dns.metadata.generation
-        && status.updated_replicas == status.replicas
-        && status.available_replicas == status.replicas;
+    let is_done = has_no_old_pods(dns) && status.available_replicas == status.replicas;
     status.replicas > Some(0) && !is_done && was_changed(dns, Some(FIELD_MANAGER), START, now)
 }
 
