@@ -72,6 +72,11 @@ impl CallError {
     }
 }
 
+/// Whether a write failed because its object has changed or gone since it was read.
+pub(crate) fn is_outdated(error: &kube::Error) -> bool {
+    matches!(error, kube::Error::Api(status) if status.is_conflict() || status.is_not_found())
+}
+
 /// Limits the time of a call. By itself, a client waits for minutes, or for ever.
 pub async fn within<T>(
     deadline: Duration,

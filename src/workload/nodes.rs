@@ -20,7 +20,7 @@ use super::tokens::{Labelled, labelled};
 use crate::bounds::Bound;
 use crate::crd::Arg;
 use crate::domain::NodeName;
-use crate::kube_ext::call::{CallError, send, within};
+use crate::kube_ext::call::{CallError, is_outdated, send, within};
 use crate::kube_ext::read::{Foreign, get_opt};
 
 impl Foreign for Node {
@@ -75,6 +75,11 @@ pub async fn mark_nodes(client: &Client, marks: &[NodeMarks], seen: &[NodeView])
         };
         match mark(client, node, marks.change(node)).await {
             Ok(written) => applied.written += written,
+            // The API server's own text tells people to try again, which the next reconcile does.
+            Err(CallError::Api(error)) if is_outdated(&error) => {
+                let text = "it changed while its labels and taints were being set; retrying";
+                applied.fail(ApplyProblem::new(format!("Node {}", node.name), &text));
+            }
             Err(error) => {
                 let unreachable = error.is_unreachable();
                 applied.fail(ApplyProblem::new(format!("Node {}", node.name), &error));

@@ -13,7 +13,7 @@ use serde_json::json;
 use super::client::{CALL_DEADLINE, patch_params};
 use super::pages::is_too_large;
 use crate::bounds::Bound;
-use crate::kube_ext::call::{CallError, send, within};
+use crate::kube_ext::call::{CallError, is_outdated, send, within};
 use crate::kube_ext::delete::delete;
 use crate::kube_ext::read::{get_opt, list};
 use crate::pki::valid_since;
@@ -274,8 +274,4 @@ pub async fn put_certificate(
         Err(CallError::Api(error)) if is_outdated(&error) => Ok(()),
         signed => signed,
     }
-}
-
-fn is_outdated(error: &kube::Error) -> bool {
-    matches!(error, kube::Error::Api(status) if status.is_conflict() || status.is_not_found())
 }

@@ -97,8 +97,11 @@ pub(super) async fn marks_follow_the_spec(client: &Client) {
     assert!(keys.contains(&"node.kubernetes.io/not-ready"), "{keys:?}");
 
     control_plane.machines[0].taints = vec![taint("dedicated", "NoSchedule")];
+    let outdated = nodes(client, &names(&control_plane)).await.unwrap();
     assert!(mark(client, &control_plane).await.in_place);
     assert!(taint_keys(&first_node(client).await).contains(&"dedicated"));
+    let late = mark_nodes(client, &node_marks(&control_plane), &outdated).await;
+    assert!(late.problems[0].message.ends_with("; retrying"), "{late:?}");
     control_plane.machines[0].taints.clear();
     assert!(mark(client, &control_plane).await.in_place);
     let without = first_node(client).await;
