@@ -297,8 +297,7 @@ async fn restore<K: Stored>(
     });
     let awaited = "the operator to reach the machines".to_owned();
     let event = EventReason::TakenBack.event(format!(
-        "the machines run the cluster of an earlier {}; its keys are back from Secret {name}",
-        K::kind(&())
+        "took over the running cluster with the keys in Secret {name}"
     ));
     let blocked = Blocked::Awaiting(Reason::TakingBack, awaited);
     report(object, status, &blocked, Some(event), context).await?;

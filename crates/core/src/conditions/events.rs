@@ -106,8 +106,8 @@ events! {
     /// A pool from an earlier version of Seedbed was deleted before the operator had taken over its Nodes. They stay as they
     /// are. The note says how to find them.
     NodesLeft = Warning "Deleting" on "NodePool"
-    /// The machines run the cluster of a deleted object with the same name, and the operator has restored its keys and
-    /// membership record.
+    /// The operator has taken over a running cluster with a copy of its keys and membership record: from `seedbed up`, another
+    /// seed, or a deleted object with the same name.
     TakenBack = Normal "Restoring" on "ControlPlane, EtcdCluster"
     /// Clients get another endpoint. The note names the Nodes that cannot follow, because they have no agent.
     EndpointChanged = Normal "Publishing" on "ControlPlane"
