@@ -169,7 +169,7 @@ fn a_release_says_that_its_spare_does_not_come() {
     let told = script::told("after rollout-member-lost\nrun 10m\n");
     let removal = "calls etcd: remove member 5 of machine cp-3 (done)";
     let (_, later) = told.split_once(removal).expect(&told);
-    assert!(later.contains("boot one that did not start"), "{later}");
+    assert!(later.contains("set up one that did not start"), "{later}");
 }
 
 /// Whoever signs may take days. Until then, the machine can be reimaged, and the operator looks after the others.

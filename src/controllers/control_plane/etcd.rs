@@ -293,7 +293,7 @@ pub fn awaited(
                      still run that one: do not boot them, but restore that one with its Secrets and its ledger from a \
                      backup"
                     .to_owned(),
-                None => "boot its machines, if they are off".to_owned(),
+                None => "set up its machines, or turn them on".to_owned(),
             };
             Some(format!("EtcdCluster {cluster:?} to be founded; {why}"))
         }

@@ -103,7 +103,7 @@ fn none_free(facts: &Facts) -> Option<String> {
     let has_free = free_machines(facts).next().is_some();
     (!has_free).then(|| {
         format!(
-            "no machine is free to be a member: add one to the inventory, or boot one that did not \
+            "no machine is free to be a member: add one to spec.machines, or set up one that did not \
              start{}",
             kept_out(facts)
         )
@@ -144,7 +144,7 @@ fn state(facts: &Facts, outlook: Outlook) -> String {
     }
     if outlook == Outlook::QuorumLost {
         text += "; nothing is changed until a majority is back";
-    } else if voters < size
+    } else if voters + facts.learners().count() < size
         && let Some(advice) = none_free(facts)
     {
         text += &format!("; {advice}");

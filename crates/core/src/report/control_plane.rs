@@ -100,7 +100,14 @@ impl View {
             true => (machine.name.parse()).is_ok_and(|name| has_booted(self.etcd_cluster(), &name)),
             false => machine.kubelet_version.is_some(),
         };
-        self.names(move |machine| machine.api_server_ready != Some(true) && !has_started(machine))
+        // After a restore, an agent that answers brings its machine back by itself.
+        let rejoins = |machine: &MachineStatus| {
+            let agent = machine.agent.as_ref();
+            agent.is_some_and(|agent| agent.last_seen.is_none()) && is_restored(self.etcd_cluster())
+        };
+        self.names(move |machine| {
+            machine.api_server_ready != Some(true) && !has_started(machine) && !rejoins(machine)
+        })
     }
 
     /// Machines whose API server, kubelet or etcd member is not in order.
@@ -474,7 +481,7 @@ fn degraded(view: &View, general: Summary) -> Summary {
 fn awaiting_machines(view: &View) -> Summary {
     let next = match is_restored(view.etcd_cluster()) {
         true => "the restored machine starts its API server, then the others join one at a time",
-        false => "etcd and the API servers start as machines boot, in any order",
+        false => "etcd and the API servers start as machines come up, in any order",
     };
     Phase::AwaitingMachines.says("waiting for its machines", next, or_none(&view.boot()))
 }

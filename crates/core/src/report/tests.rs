@@ -70,10 +70,32 @@ fn a_report_is_plain_data() {
     let summary = json!({
         "phase": "AwaitingMachines",
         "state": "waiting for its machines",
-        "next": "etcd and the API servers start as machines boot, in any order",
+        "next": "etcd and the API servers start as machines come up, in any order",
         "action": "boot cp-1 with Seedbed's user data",
     });
     assert_eq!(report["summary"], summary);
     assert_eq!(report["toBoot"], json!(["cp-1"]));
     assert_eq!(report["spares"], 1);
+}
+
+#[test]
+fn after_a_restore_nobody_is_told_to_turn_on_a_machine_whose_agent_answers() {
+    let time = "2027-01-01T00:00:00Z";
+    let mut object = object(RECONCILING, "True", Reason::MembershipChanging);
+    object["status"]["machines"] = json!([
+        {"name": "cp-1", "apiServerReady": true},
+        {"name": "cp-2", "agent": {"version": "0.2.0"}},
+        {"name": "cp-3", "agent": {"version": "0.2.0", "lastSeen": time}},
+    ]);
+    let founding = json!({"time": time, "step": "found cluster 1", "because": "a restore"});
+    let etcd = minimal::etcd_cluster(json!({"status": {"decisions": [founding]}}));
+    let view = View {
+        etcd: Ok(Some(etcd)),
+        ..view(object)
+    };
+    let Report {
+        summary, to_boot, ..
+    } = Report::of(&view);
+    assert!(summary.act.starts_with("turn on cp-3 if "), "{summary:?}");
+    assert_eq!(json!(to_boot), json!(["cp-3"]));
 }

@@ -107,7 +107,7 @@ pub fn marked<'a>(
         let annotation = unusable(machine, marks)?;
         let secret = secret_names::machine_config(name, &machine.name);
         Some(format!(
-            "Secret {secret} has the annotation {annotation}: remove it when the machine can boot again, or take the \
+            "Secret {secret} has the annotation {annotation}: remove it when the machine can join again, or take the \
              machine out of spec.machines"
         ))
     })

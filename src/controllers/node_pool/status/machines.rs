@@ -15,7 +15,7 @@ const RELEASED: &str =
 
 /// What is wrong with a worker whose Node is not Ready. While there is a Node, the machine config has no token to join with.
 const NOT_READY: &str = "the Node is not Ready; if its machine was replaced or reimaged, delete \
-                         the Node, and then boot the machine from its Secret";
+                         the Node, and then set up the machine from its Secret";
 
 /// One row per name: the listed machines, and those that leave. `stored` are the present rows.
 pub fn rows(

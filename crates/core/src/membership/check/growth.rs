@@ -127,7 +127,7 @@ fn given_up(facts: &Facts) -> String {
     let is_given_up = |machine: &&Candidate| machine.attempts >= MAX_ATTEMPTS && !machine.came_back;
     let advice = without_member(facts).filter(is_given_up).map(|machine| {
         let name = &machine.name;
-        format!("; {name} did not start as a member: boot it, or replace it in spec.machines")
+        format!("; {name} did not start as a member: turn it on, set it up, or replace it in spec.machines")
     });
     advice.collect()
 }
