@@ -293,7 +293,10 @@ pub fn obstacle(outdated: &[&Serving]) -> Option<String> {
     outdated.iter().find_map(|machine| {
         let is_later = silent.is_some_and(|first| first.name != machine.name);
         let why = match &machine.in_place {
-            Ok(in_place) => in_place.obstacle.clone().filter(|_| !is_later)?,
+            Ok(in_place) if is_later || in_place.obstacle.is_none() => return None,
+            // Its guard has put etcd's manifest aside, which looks like somebody's edit.
+            Ok(_) if !machine.has_booted => "waiting for it to join".to_owned(),
+            Ok(in_place) => in_place.obstacle.clone()?,
             Err(why) => why.clone(),
         };
         Some(format!("{}: {why}", machine.name))

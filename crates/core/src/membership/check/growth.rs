@@ -90,6 +90,10 @@ pub fn parity(step: &Step, facts: &Facts) -> Result<(), String> {
     let grows_even = voters < size && !voters.is_multiple_of(2);
     let free = free_machines(facts).count();
     hold(grows_even && free < needed_elsewhere, || {
+        // Once that learner votes, this machine makes the number odd.
+        if let (Step::AddLearner { .. }, Some(learner)) = (step, facts.learners().next()) {
+            return still_joining(learner);
+        }
         format!(
             "that would leave an even number of voters, as no other machine is free{}{}",
             kept_out(facts),

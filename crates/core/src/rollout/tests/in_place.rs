@@ -23,7 +23,11 @@ pub(super) fn in_place() -> Facts {
 #[test]
 fn what_no_agent_can_bring_holds_the_plan_before_its_first_machine() {
     type Change = fn(&mut Serving);
-    let cases: [(&str, Change); 2] = [
+    let cases: [(&str, Change); 3] = [
+        ("cp-3: waiting for it to join", |machine| {
+            machine.has_booted = false;
+            machine.in_place.as_mut().unwrap().obstacle = Some("etcd.yaml is missing".to_owned());
+        }),
         ("cp-3: choose Reprovision for /etc/motd", |machine| {
             machine.in_place = Ok(InPlace {
                 obstacle: Some("choose Reprovision for /etc/motd".to_owned()),
