@@ -256,17 +256,21 @@ impl Membership {
         held.any(|held| held.by == Invariant::Settle)
     }
 
-    /// Running members whose published machine config would still start them on an empty disk (I9), with one sentence each.
+    /// Running members whose published machine config would still start them on an empty disk (I9), in one sentence.
     pub fn unguarded(&self) -> impl Iterator<Item = String> {
         let runs = |member: &&Member| !matches!(member.health, Health::Unhealthy(_));
         let listed = self.facts.listed().iter().filter(runs);
         let unguarded = listed.filter(|member| !member.guarded);
-        unguarded.map(|member| {
-            format!(
-                "etcd has just started on {}: do not reimage that machine now",
-                member.display_name()
-            )
-        })
+        let names: Vec<_> = unguarded.map(Member::display_name).collect();
+        let which = match names.len() {
+            0 => None,
+            1 => Some("that machine"),
+            _ => Some("those machines"),
+        };
+        let names = names.join(", ");
+        which
+            .map(|which| format!("etcd has just started on {names}: do not reimage {which} now"))
+            .into_iter()
     }
 
     /// Whether nothing is left to do and nothing is in progress.
