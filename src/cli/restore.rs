@@ -128,7 +128,7 @@ fn rescued(site: &Site, plan: Option<&RestorePlan>) -> String {
         (!off.is_empty()).then(|| format!("Turn on {off} one at a time, and they join by themselves. Or replace them in the manifest, and run seedbed up.")),
         (!former.is_empty()).then(|| format!("Erase {former} before you turn them on again.")),
         plan.source_time.as_ref().map(|time| format!("Check volumes, load balancers and credentials that have changed since {time}.")),
-        Some("Once you are sure of the result, delete the old data: member.* in etcd's data directory on each machine.".to_owned()),
+        site.control_plane.etcd.stacked().map(|etcd| format!("Once you are sure of the result, delete the old data on each server: {}/member.*", etcd.data_dir)),
     ];
     text.push_str("\nLeft for you:\n");
     text.extend(

@@ -319,12 +319,15 @@ impl<'a> HandOver<'a> {
                 .iter()
                 .any(|listed| listed.name == one.host.name)
         };
-        let answering = survey
+        let mut answering: Vec<String> = survey
             .servers()
             .filter(|one| one.facts().is_some())
             .filter(is_listed)
-            .count();
-        let wanted = answering.min(usize::try_from(object.spec.replicas).unwrap_or_default());
+            .map(|one| one.host.name.clone())
+            .collect();
+        let wanted = answering
+            .len()
+            .min(usize::try_from(object.spec.replicas).unwrap_or_default());
         let etcd = self.api::<EtcdCluster>(&client).get(name).await?;
         let voters = ledger::founded(Some(&etcd))
             .into_iter()
@@ -337,10 +340,19 @@ impl<'a> HandOver<'a> {
         };
         let mut back: Vec<String> = voters.filter(is_healthy).collect();
         if back.len() < wanted {
+            answering.retain(|name| !back.contains(name));
             return Err(Wait::For(format!(
-                "members of etcd to join: {} of {wanted}",
+                "etcd on {}; {} of {wanted} members are back",
+                answering.join(", "),
                 back.len()
             )));
+        }
+        // Or `status` would call the cluster degraded just after this command has said that it is back.
+        let mut rows = object.status.iter().flat_map(|status| &status.machines);
+        if let Some(row) =
+            rows.find(|row| back.contains(&row.name) && row.api_server_ready != Some(true))
+        {
+            return Err(Wait::For(format!("the API server on {}", row.name)));
         }
         back.extend(
             survey
