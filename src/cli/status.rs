@@ -33,6 +33,7 @@ use crate::crd::{ControlPlane, EtcdCluster, NodePool};
 use crate::kube_ext::guarded::Guarded;
 use crate::kube_ext::owner;
 use crate::objects::{kept, names};
+use crate::ops::rescue::diagnosis::Finding;
 use crate::ops::site::Site;
 use crate::ops::{argument, rescue};
 use crate::report::Outcome;
@@ -159,10 +160,14 @@ async fn of_site(site: &Site, files: &[PathBuf]) -> Result<Answer, Box<dyn Error
     let diagnosis = rescue::diagnose(site, &cluster, &access.ca_pem)
         .await?
         .naming(&command);
+    let state = match diagnosis.finding {
+        Finding::Restoring => "is not back yet",
+        _ => "needs you",
+    };
     let mut text = Text::default();
     text.push_headed(
         Tone::Critical,
-        &format!("{} needs you: {diagnosis}\n", site.name()),
+        &format!("{} {state}: {diagnosis}\n", site.name()),
     );
     Ok(Answer::new(
         text,

@@ -20,7 +20,7 @@ use std::cell::OnceCell;
 use std::time::Duration;
 
 use self::agents::Tunnels;
-use self::diagnosis::{Diagnosis, Finding};
+use self::diagnosis::{Diagnosis, Finding, OwnRestore};
 use self::hand_over::HandOver;
 use self::journal::Journal;
 use self::survey::Survey;
@@ -150,7 +150,10 @@ pub(crate) async fn diagnose(
     }
     diagnosis.note_restore(
         survey.check_turn(&Journal::open(&site.state)?).err(),
-        is_under_way(site),
+        is_under_way(site).then(|| match site.state.is_locked() {
+            true => OwnRestore::Running,
+            false => OwnRestore::Interrupted,
+        }),
     );
     if matches!(diagnosis.finding, Finding::NoApi | Finding::NoContact) {
         diagnosis.note_causes(&cluster.causes().await);

@@ -64,6 +64,12 @@ impl State {
         Ok(())
     }
 
+    /// Whether a command that still runs has locked it.
+    pub(crate) fn is_locked(&self) -> bool {
+        let probed = File::open(&self.path).map(|folder| folder.try_lock_shared());
+        matches!(probed, Ok(Err(fs::TryLockError::WouldBlock)))
+    }
+
     pub(crate) fn path(&self) -> &Path {
         &self.path
     }

@@ -73,11 +73,7 @@ fn one_command_repairs_a_lost_quorum() {
                 site,
                 &format!("{restore} --lost server-1 --lost server-2"),
                 |step| match step {
-                    "lock the machines" => refuses(
-                        site,
-                        &format!("{restore} --state colleague"),
-                        "has been restoring",
-                    ),
+                    "lock the machines" => others_see_the_restore(site, &status, &restore),
                     _ => Ok(()),
                 },
             )
@@ -116,6 +112,8 @@ fn backups_bring_back_old_data_and_a_cluster_that_has_lost_all_servers() {
                 &format!("rm -r prod.seedbed && {restore} --backup latest --yes"),
             )
         })?;
+        let ready = site.run("kubectl -n clusters get controlplanes.seedbed.dev prod -o jsonpath={.status.machines[*].apiServerReady}")?;
+        ensure!(ready == "true true true", "API servers: {ready}");
         site.run("kubectl get configmap saved && seedbed backup verify prod --directory prod.seedbed/backups --backup $(ls prod.seedbed/backups)")?;
         is_whole(site, &status)?;
 
@@ -331,6 +329,22 @@ fn refuses(site: &Site, line: &str, cause: &str) -> Result<()> {
     tell("rescue", &said);
     ensure!(said.contains(cause), "{line}:\n{said}");
     Ok(())
+}
+
+/// While a restore is interrupted. A running one would hold the lock on the state directory.
+fn others_see_the_restore(site: &Site, status: &str, restore: &str) -> Result<()> {
+    for (lock, next) in [
+        ("", "to continue it"),
+        ("flock prod.seedbed", "wait for it"),
+    ] {
+        let said = site.fails(&format!("{lock} {status}"))?;
+        ensure!(said.ends_with(next), "{said}");
+    }
+    refuses(
+        site,
+        &format!("{restore} --state colleague"),
+        "has been restoring",
+    )
 }
 
 fn timed(site: &Site, line: &str) -> Result<()> {

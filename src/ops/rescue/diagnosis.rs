@@ -34,6 +34,12 @@ pub(crate) enum Finding {
     Restoring,
 }
 
+/// A restore that has begun from the user's state directory.
+pub(super) enum OwnRestore {
+    Running,
+    Interrupted,
+}
+
 #[derive(Debug, Serialize)]
 pub(crate) struct Diagnosis {
     pub finding: Finding,
@@ -134,15 +140,16 @@ impl Diagnosis {
         }
     }
 
-    /// A restore is under way: `other` says whose, or else it `is_own`.
-    pub(super) fn note_restore(&mut self, other: Option<String>, is_own: bool) {
-        let (problem, next) = match other {
-            Some(why) => (why, "wait for that restore"),
-            None if is_own => (
+    /// A restore is under way: `other` says whose, or else it is the user's `own`.
+    pub(super) fn note_restore(&mut self, other: Option<String>, own: Option<OwnRestore>) {
+        let (problem, next) = match (other, own) {
+            (Some(why), _) => (why, "wait for that restore"),
+            (None, Some(OwnRestore::Running)) => ("a restore is running".to_owned(), "wait for it"),
+            (None, Some(OwnRestore::Interrupted)) => (
                 "a restore has not finished".to_owned(),
-                "{restore} goes on with it",
+                "run {restore} to continue it",
             ),
-            None => return,
+            (None, None) => return,
         };
         (self.finding, self.problem, self.next) = (Finding::Restoring, problem, next.to_owned());
     }
