@@ -22,7 +22,7 @@ pub(super) const ARGUMENT: &str = "--audit-log-maxage=30";
 #[test]
 fn machines_are_imaged_one_after_another_without_a_lost_write() {
     let story = |stage: &MachineStage| roll_out(stage, "rollout", true, true);
-    stage::run(|stage| kills::with_an_operator(stage, "rollout", story));
+    stage::run_alone(|stage| kills::with_an_operator(stage, "rollout", story));
 }
 
 #[test]
