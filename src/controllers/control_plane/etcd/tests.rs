@@ -162,7 +162,7 @@ fn nobody_is_told_to_boot_an_etcd_that_was_made_anew() {
         let control_plane = &resolved.control_plane;
         awaited(&object, control_plane, Some(&etcd), was_published).unwrap()
     };
-    assert!(said(false).contains("boot its machines"));
+    assert!(said(false).contains("set up its machines"));
     let text = said(true);
     assert!(
         text.contains("do not boot them") && text.contains("restore"),
