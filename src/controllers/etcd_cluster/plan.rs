@@ -92,10 +92,9 @@ impl Plan {
         due.map_or(pause, |due| due.min(pause))
     }
 
-    /// Members that their machines would start on an empty disk, with one sentence each.
-    pub fn unguarded(&self) -> impl Iterator<Item = String> {
-        let membership = self.members.membership().into_iter();
-        membership.flat_map(Membership::unguarded)
+    /// Members that their machines would start on an empty disk, in one sentence.
+    pub fn unguarded(&self) -> Option<String> {
+        self.members.membership()?.unguarded()
     }
 
     /// Notes the result of an attempt, if the operation is still on record.
@@ -383,7 +382,7 @@ fn pace(observed: &Observed, membership: Option<&Membership>, healthy: usize) ->
         let verified = membership.pending.is_none() && !membership.new_decisions.is_empty();
         return if verified || membership.wants_snapshot {
             STARTING
-        } else if !membership.is_settled() || membership.unguarded().next().is_some() {
+        } else if !membership.is_settled() || membership.unguarded().is_some() {
             CHANGING
         } else if healthy == members {
             STEADY

@@ -257,20 +257,20 @@ impl Membership {
     }
 
     /// Running members whose published machine config would still start them on an empty disk (I9), in one sentence.
-    pub fn unguarded(&self) -> impl Iterator<Item = String> {
+    pub fn unguarded(&self) -> Option<String> {
         let runs = |member: &&Member| !matches!(member.health, Health::Unhealthy(_));
         let listed = self.facts.listed().iter().filter(runs);
         let unguarded = listed.filter(|member| !member.guarded);
         let names: Vec<_> = unguarded.map(Member::display_name).collect();
         let which = match names.len() {
-            0 => None,
-            1 => Some("that machine"),
-            _ => Some("those machines"),
+            0 => return None,
+            1 => "that machine",
+            _ => "those machines",
         };
         let names = names.join(", ");
-        which
-            .map(|which| format!("etcd has just started on {names}: do not reimage {which} now"))
-            .into_iter()
+        Some(format!(
+            "etcd has just started on {names}: do not reimage {which} now"
+        ))
     }
 
     /// Whether nothing is left to do and nothing is in progress.

@@ -14,7 +14,7 @@ pub fn is_whole(observed: &Observed, plan: &Plan) -> bool {
     plan.voters > 0
         && plan.healthy == plan.voters
         && enough
-        && plan.unguarded().next().is_none()
+        && plan.unguarded().is_none()
         && write_fault(observed).is_none()
 }
 
@@ -114,7 +114,7 @@ fn progress_reason(observed: &Observed, plan: &Plan) -> Reason {
         reason
     } else if changing {
         Reason::MembershipChanging
-    } else if plan.healthy == plan.voters && plan.unguarded().next().is_some() {
+    } else if plan.healthy == plan.voters && plan.unguarded().is_some() {
         Reason::MachinesStarting
     } else {
         Reason::Degraded
