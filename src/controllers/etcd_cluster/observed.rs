@@ -54,10 +54,10 @@ impl Observed {
     pub fn hint(&self, machine: &str) -> &'static str {
         match self.machines.get(machine) {
             Some(true) if self.was_announced_before(machine) => {
-                ", but its machine answers: look at its etcd, or if it was reimaged once more, take the annotation \
-                 seedbed.dev/reimaged away for a minute and set it again"
+                ", but its machine answers: see etcd's log in /var/log/pods there, or if it was reimaged once more, take the \
+                 annotation seedbed.dev/reimaged away for a minute and set it again"
             }
-            Some(true) => ", but its machine answers: look at its etcd",
+            Some(true) => ", but its machine answers: see etcd's log in /var/log/pods there",
             Some(false) | None => "",
         }
     }

@@ -5,6 +5,7 @@ use crate::controllers::etcd_cluster::observed::Observed;
 use crate::controllers::etcd_cluster::plan::membership::Membership;
 use crate::controllers::etcd_cluster::plan::{Members, Plan};
 use crate::membership::{AlarmKind, Freeze, MemberHealth, health, quorum};
+use crate::objects::ledger;
 
 /// Whether there are as many voters as wanted, all of them are healthy, none would start on an empty disk (I9), and etcd
 /// accepts writes. During the founding, the founders are those that are wanted.
@@ -87,7 +88,11 @@ pub fn progress(observed: &Observed, plan: &Plan) -> (Reason, String) {
     let views = &observed.views;
     for view in &views.members {
         if let MemberHealth::Unhealthy(why) = health(view, views) {
-            let hint = observed.hint(&view.machine);
+            // Nothing needs repair on a machine that is joining, or whose member was just removed.
+            let hint = match ledger::slot(&plan.ledger, &view.machine) {
+                Some(slot) if slot.started => observed.hint(&view.machine),
+                _ => "",
+            };
             text += &format!("; {}: {why}{hint}", view.machine);
         }
     }

@@ -135,8 +135,7 @@ fn a_member_that_does_not_run_on_a_living_machine_is_told() {
         .unwrap();
     assert_eq!(etcd.status, "False");
     assert!(
-        etcd.message
-            .contains("its machine answers: look at its etcd"),
+        etcd.message.contains("its machine answers: see etcd's log"),
         "{}",
         etcd.message
     );
