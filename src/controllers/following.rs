@@ -8,6 +8,7 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
 use super::context::Context;
+use super::machines::status::short_list;
 use crate::bounds::Bound;
 use crate::crd::{ControlPlane, FollowingStatus, NodePool, RolloutPhase, RolloutStrategy};
 use crate::domain::{HostPort, sha256_hex, untrusted};
@@ -17,9 +18,6 @@ use crate::machine::{Account, Accounts};
 use crate::objects::names;
 use crate::resolve::control_plane::endpoint::Endpoints;
 use crate::workload::pages::pages;
-
-/// How many Nodes a message names.
-const NAMED: usize = 8;
 
 /// All that a machine lacks whose turn has not come yet.
 pub const NEW_FILES: &str = "waiting for its new files";
@@ -147,12 +145,9 @@ pub async fn workers(
         without_agent,
     )
     .await;
-    let (mut nodes, _) = found.map_err(|error| format!("reading the Nodes: {error}"))?;
-    let more = nodes.split_off(NAMED.min(nodes.len())).len();
-    nodes.extend((more > 0).then(|| format!("{more} more")));
+    let (nodes, _) = found.map_err(|error| format!("reading the Nodes: {error}"))?;
     Ok(Workers {
         awaited,
-        left_out: (!nodes.is_empty())
-            .then(|| untrusted(&nodes.join(", "), Bound::RowMessage.limit())),
+        left_out: short_list(nodes),
     })
 }

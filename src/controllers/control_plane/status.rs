@@ -307,7 +307,7 @@ fn rollout<'a>(progress: &'a Progress<'_>, stored: &'a ControlPlaneStatus) -> Op
         Progress::Invalid(..) | Progress::Blocked(..) => None,
     };
     let (record, standing) = match next {
-        Some(next) => (&next.decision.record, next.standing),
+        Some(next) => (&next.decision.record, next.standing.clone()),
         None => (&stored.rollout, Standing::as_stored(&stored.conditions)),
     };
     record.as_ref().map(|record| Rollout {

@@ -6,32 +6,30 @@
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use super::status::{lacks_agent, refusing};
+use super::status::{lacks_agent, refusing, short_list};
 use crate::conditions::{
     AGENTS_CONNECTED, Conditions, RECONCILING, Reason, STALLED, State, UP_TO_DATE, true_reason,
 };
 use crate::crd::{RolloutPhase, RolloutStatus, RolloutStrategy};
-use crate::machine::Accounts;
+use crate::machine::{Account, Accounts};
 use crate::rollout::{self, Attempts, workers};
 use crate::workload::drain_rules;
 
 /// An agent that is silent for this long is not just restarting, nor is its machine.
 const SILENCE: SignedDuration = SignedDuration::from_mins(10);
-const RELOADING: &str =
-    "machines get a new agent, certificates or other files that need no restart";
 const AGENT_REFUSED: &str =
     "the new agent does not start; correct agent.image, or let machines pull that image";
 
 /// What the phase of a rollout does not tell.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Standing {
     /// Somebody has asked for the plan, or Seedbed carries it out by itself. Any other one leaves `Ready` alone: a new release
     /// of Seedbed must not make a whole fleet unhealthy.
     is_wanted: bool,
     /// If the plan is held, only a person can unblock it.
     needs_person: bool,
-    /// Agents are still taking files that need no restart. These have no plan.
-    is_reloading: bool,
+    /// Says which machines are still taking files that need no restart. These have no plan.
+    reloading: Option<String>,
     /// A machine has refused a new agent for longer than a pull and a trial take.
     pub(super) is_agent_refused: bool,
 }
@@ -47,13 +45,13 @@ impl Standing {
         let Some(record) = record else {
             return Self::default();
         };
-        let is_reloading = is_reloading(accounts, attempts);
+        let reloading = reloading(accounts, attempts);
         let Some(plan) = &record.plan else {
             // If it is held, kubelets that a person installs are missing.
             return Self {
                 is_wanted: true,
                 needs_person: true,
-                is_reloading,
+                reloading,
                 ..Self::default()
             };
         };
@@ -76,7 +74,7 @@ impl Standing {
             (due, true) => {
                 let mut reported = due.iter().flat_map(|one| &one.in_place);
                 let has_obstacle = reported.any(|found| found.obstacle.is_some());
-                has_obstacle && !is_reloading && rollout::obstacle(due).is_some()
+                has_obstacle && reloading.is_none() && rollout::obstacle(due).is_some()
             }
             (_, false) => rollout::only_machine(facts).is_some(),
         };
@@ -86,7 +84,7 @@ impl Standing {
                 || facts.approved.as_ref() == Some(&plan.hash)
                 || needs_nobody,
             needs_person: is_stuck || has_leftover,
-            is_reloading,
+            reloading,
             ..Self::default()
         }
     }
@@ -101,11 +99,11 @@ impl Standing {
         let record = decision.record.as_ref();
         let plan = record.and_then(|record| record.plan.as_ref());
         let is_approved = plan.is_some_and(|plan| facts.approved.as_ref() == Some(&plan.hash));
-        let is_reloading = is_reloading(accounts, attempts);
+        let reloading = reloading(accounts, attempts);
         Self {
             is_wanted: spec_has_changed || is_approved,
-            needs_person: !is_reloading && workers::is_stuck(facts),
-            is_reloading,
+            needs_person: reloading.is_none() && workers::is_stuck(facts),
+            reloading,
             ..Self::default()
         }
     }
@@ -121,12 +119,23 @@ impl Standing {
     }
 }
 
-/// Whether agents have yet to take reloadable files, and none refuses them. A new agent counts although it is refused,
+/// Names the machines that still lack reloadable files, unless one refuses them. A new agent counts although it is refused,
 /// which it is until its trial pod has run.
-fn is_reloading(accounts: &Accounts, attempts: &Attempts) -> bool {
-    let mut answers = accounts.values().flatten();
+fn reloading(accounts: &Accounts, attempts: &Attempts) -> Option<String> {
     let is_taken = refusing(accounts, attempts).is_empty();
-    answers.any(|account| lacks_agent(account) || (is_taken && !account.lacking.is_empty()))
+    let lacking = |lacks: fn(&Account) -> bool| {
+        let behind = accounts
+            .iter()
+            .filter(|(_, answer)| answer.as_ref().is_ok_and(lacks));
+        short_list(behind.map(|(name, _)| name.to_string()).collect())
+    };
+    if let Some(names) = lacking(lacks_agent) {
+        return Some(format!("updating the agent on {names}"));
+    }
+    let names = lacking(|account| !account.lacking.is_empty()).filter(|_| is_taken)?;
+    Some(format!(
+        "updating certificates or other files on {names}, without a restart"
+    ))
 }
 
 /// A rollout as the new status has it.
@@ -148,7 +157,7 @@ pub fn add(
     let Standing {
         is_wanted,
         needs_person,
-        is_reloading,
+        ref reloading,
         is_agent_refused,
     } = rollout.standing;
     let agents = stored.iter().find(|old| old.type_ == AGENTS_CONNECTED);
@@ -169,11 +178,13 @@ pub fn add(
             message = AGENT_REFUSED;
             (STALLED, Reason::RolloutHeld)
         }
-        RolloutPhase::Idle if is_reloading && follows_spec => {
-            message = RELOADING;
-            (RECONCILING, Reason::RollingOut)
-        }
-        RolloutPhase::Idle => return,
+        RolloutPhase::Idle => match reloading {
+            Some(text) if follows_spec => {
+                message = text;
+                (RECONCILING, Reason::RollingOut)
+            }
+            _ => return,
+        },
         _ if !is_wanted => return,
         RolloutPhase::AwaitingApproval => (STALLED, Reason::AwaitingApproval),
         RolloutPhase::Held if is_agent_refused => {

@@ -164,6 +164,14 @@ pub(super) fn lacks_agent(account: &Account) -> bool {
     lacking.any(|file| file.path == AGENT_MANIFEST)
 }
 
+/// The first few `names` and the number of the others, for a message. `None`: there are no names.
+pub fn short_list(mut names: Vec<String>) -> Option<String> {
+    const NAMED: usize = 8;
+    let more = names.split_off(NAMED.min(names.len())).len();
+    names.extend((more > 0).then(|| format!("{more} more")));
+    (!names.is_empty()).then(|| untrusted(&names.join(", "), Bound::RowMessage.limit()))
+}
+
 /// Whether a machine's clock differs from the operator's by more than certificates are backdated.
 pub fn has_other_time(report: &MachineReport, now: Timestamp) -> bool {
     let clock = report.clock;

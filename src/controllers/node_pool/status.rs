@@ -154,7 +154,7 @@ fn rollout<'a>(status: &'a NodePoolStatus, progress: &Progress) -> Option<Rollou
     let standing = match progress {
         Progress::Paused(_) => return None,
         Progress::Blocked(_) => Standing::as_stored(&status.conditions),
-        Progress::Live(live) => live.standing,
+        Progress::Live(live) => live.standing.clone(),
     };
     status.rollout.as_ref().map(|record| Rollout {
         phase: record.phase,

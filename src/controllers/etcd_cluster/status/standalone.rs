@@ -135,7 +135,7 @@ pub fn add(
 /// The rollout as this reconcile has decided it, or else as it is stored.
 fn rollout<'a>(cluster: &'a EtcdCluster, machines: &'a Machines) -> Option<Rollout<'a>> {
     let (record, standing) = match &machines.live {
-        Some(live) => (&live.rollout, live.standing),
+        Some(live) => (&live.rollout, live.standing.clone()),
         None => (
             &cluster.status.as_ref()?.rollout,
             Standing::as_stored(stored(cluster)),
