@@ -130,7 +130,7 @@ impl<'a> Tunnels<'a> {
                 Err(format!("its agent refuses: {}", reason(&error)))
             }
             _ => Err(format!(
-                "its agent does not answer at port {}, or sshd forbids TCP forwarding",
+                "its agent does not answer at port {}; if this lasts, check that sshd allows TCP forwarding",
                 self.port
             )),
         }

@@ -341,11 +341,7 @@ impl<'a> HandOver<'a> {
         let mut back: Vec<String> = voters.filter(is_healthy).collect();
         if back.len() < wanted {
             answering.retain(|name| !back.contains(name));
-            return Err(Wait::For(format!(
-                "etcd on {}; {} of {wanted} members are back",
-                answering.join(", "),
-                back.len()
-            )));
+            return Err(Wait::For(missing_members(&answering, back.len(), wanted)));
         }
         // Or `status` would call the cluster degraded just after this command has said that it is back.
         let mut rows = object.status.iter().flat_map(|status| &status.machines);
@@ -392,4 +388,32 @@ fn number(version: Option<String>) -> i64 {
     version
         .and_then(|text| text.parse().ok())
         .unwrap_or_default()
+}
+
+/// Where etcd is awaited. `candidates` may include spares, and the operator chooses among them.
+fn missing_members(candidates: &[String], back: usize, wanted: usize) -> String {
+    let (missing, names) = (wanted - back, candidates.join(", "));
+    let machines = match missing < candidates.len() {
+        true => format!("any {missing} of {names}"),
+        false => names,
+    };
+    format!("etcd on {machines}; {back} of {wanted} members are back")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn etcd_is_not_awaited_on_every_spare() {
+        let candidates = ["server-3", "server-4"].map(str::to_owned);
+        assert_eq!(
+            missing_members(&candidates, 1, 3),
+            "etcd on server-3, server-4; 1 of 3 members are back"
+        );
+        assert_eq!(
+            missing_members(&candidates, 2, 3),
+            "etcd on any 1 of server-3, server-4; 2 of 3 members are back"
+        );
+    }
 }
