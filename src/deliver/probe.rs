@@ -229,18 +229,22 @@ impl Probe<'_> {
         let mut closed = BTreeMap::<usize, (BTreeSet<String>, BTreeSet<&str>)>::new();
         for (from, tried) in self.peers.iter().zip(found) {
             for (index, to, address) in self.targets(from) {
-                let listens = found[index].is("listens");
+                // Silence and refusals only count at a port that had our listener from start to end.
+                let listens = |port: u16| {
+                    found[index].is("listened") && found[index].has("listens", &port.to_string())
+                };
                 let is_closed = |port: &u16| {
                     let target = format!("{address} {port}");
-                    tried.has("blocked", &target) || (listens && tried.has("refused", &target))
+                    tried.has("blocked", &target)
+                        || (listens(*port) && tried.has("refused", &target))
                 };
                 let ports = self
                     .ports(self.is_server(from.host), to.host)
                     .into_iter()
                     .filter(is_closed);
                 let is_unheard = self.network.uses_vxlan
-                    && listens
-                    && !tried.is("mute")
+                    && listens(VXLAN)
+                    && tried.is("sent")
                     && !found[index].has("heard", &from.host.name);
                 for port in ports
                     .map(|port| port.to_string())

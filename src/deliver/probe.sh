@@ -1,7 +1,7 @@
 # Tries what a machine has to reach, prints lines "@NAME VALUE", and leaves nothing behind.
-#   listen UDP_PORT TCP_PORT...   answers at these ports, for two minutes at most
+#   listen UDP_PORT TCP_PORT...   answers at those of the ports that are free, and prints them; for two minutes at most
 #   try                           tries each line of its input
-#   end                           prints who has sent to the UDP port, and stops listening
+#   end                           prints who has sent to the UDP port and whether it has listened until now, and stops
 # shellcheck shell=sh
 heard=/run/seedbed-probe
 exec 2>/dev/null
@@ -21,6 +21,11 @@ reach() {
     echo "@$kind $url $(echo "$said" | tail -n 1)"
 }
 
+# Only our own sockets: another program's would not note who has sent.
+listening() {
+    ss -Hlntup | awk '/"systemd-socket-"/ { sub(/.*:/, "", $5); print "@listens " $5 }'
+}
+
 use() {
     export "${1?}" "$(echo "${1%%=*}" | tr '[:upper:]' '[:lower:]')=${1#*=}"
 }
@@ -29,15 +34,17 @@ case $1 in
 listen)
     systemctl stop seedbed-probe
     command -v systemd-socket-activate >/dev/null || exit 0
-    udp=$2
+    udp=$2 ports=$(($# - 1))
     shift 2
     : >$heard
+    # One process for each port, because it ends if it cannot have all of its ports.
     systemd-run -q --collect --unit seedbed-probe -p RuntimeMaxSec=120 -p "ExecStopPost=rm -f $heard" /bin/sh -c \
-        "systemd-socket-activate -d -l $udp sh -c 'exec cat <&3' >$heard & exec systemd-socket-activate -a $(printf ' -l %s' "$@") true"
+        "systemd-socket-activate -d -l $udp sh -c 'exec cat <&3' >$heard & $(printf 'systemd-socket-activate -a -l %s true & ' "$@") wait"
     for _ in $(seq 50); do
-        ss -Hltn "sport = $1" | grep -q . && ss -Hlun "sport = $udp" | grep -q . && echo "@listens yes" && break
+        [ "$(listening | wc -l)" -lt $ports ] || break
         sleep 0.05
     done
+    listening
     ;;
 try)
     # Downloads get the proxy of logins, and pulls that of containerd.
@@ -70,10 +77,11 @@ try)
         esac
     done
     wait
-    command -v bash >/dev/null || echo "@mute yes"
+    ! command -v bash >/dev/null || echo "@sent yes"
     ;;
 end)
     sort -u $heard | head -n 64 | sed 's/^/@heard /'
+    ! systemctl is-active -q seedbed-probe || echo "@listened yes"
     systemctl stop seedbed-probe
     ;;
 esac

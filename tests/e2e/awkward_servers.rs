@@ -15,6 +15,8 @@ use crate::workloads;
 const PASSWORD: &str = "it's $ecret";
 const INIT: &str = "init ubuntu@10.0.0.{11,12,13} --worker ubuntu@10.0.0.14 --virtual-ip 10.0.0.10";
 const FLANNEL: &str = "ghcr.io/flannel-io/flannel:v0.28.4";
+/// `kubeadm reset` leaves Flannel's device, which keeps its port.
+const ADD_OLD_DEVICE: &str = "ip link add flannel.1 up type vxlan id 1 dstport 8472 dev eth0";
 
 #[test]
 fn up_refuses_with_the_fix_and_then_works() {
@@ -104,6 +106,33 @@ fn a_virtual_ip_that_was_just_given_up_is_free() {
     });
 }
 
+#[test]
+fn a_port_in_use_does_not_mislead_the_network_check() {
+    on_servers(3, "10.0.0.10", |site| {
+        let (used, check) = (
+            &site.servers.servers[1],
+            "seedbed up -f cluster.yaml --check",
+        );
+        site.run("seedbed init ubuntu@10.0.0.{11,12,13} --virtual-ip 10.0.0.10 >cluster.yaml && fit-to-testbed cluster.yaml")?;
+        used.shell_output(ADD_OLD_DEVICE)?;
+        site.run(check)?;
+
+        used.shell_output(
+            "ip link delete flannel.1 && systemd-run -q --unit busy socat TCP-LISTEN:2379,fork /dev/null && \
+             nft 'add table inet wall; add chain inet wall in { type filter hook input priority 0; }; \
+             add rule inet wall in tcp dport 2380 reject with tcp reset; add rule inet wall in udp dport 8472 drop'",
+        )?;
+        let said = site.fails(check)?;
+        ensure!(
+            said.contains(
+                "server-2: [network] server-1, server-3 cannot reach it at port 2380, 8472/udp;"
+            ),
+            "{said}"
+        );
+        Ok(())
+    });
+}
+
 /// All of them are one server, so `init` refuses them once each has answered.
 #[test]
 fn a_hundred_logins_get_through_a_jump_host_with_the_default_limits() {
@@ -137,6 +166,7 @@ fn make_awkward(site: &Site) -> Result<()> {
         r#"systemctl mask containerd && echo 'disabled_plugins = ["cri"]' >/etc/containerd/config.toml && mkdir -p /etc/cni/net.d &&
            echo '{"cniVersion": "1.0.0", "name": "old", "plugins": [{"type": "calico"}]}' >/etc/cni/net.d/05-old.conflist"#,
     )?;
+    servers[2].shell_output(ADD_OLD_DEVICE)?;
     fs::write(laptop.file("/root/password"), format!("{PASSWORD}\n"))?;
     fs::write(
         servers[3].file("/root/password"),

@@ -48,14 +48,35 @@ fn findings(said: [&[&str]; 3]) -> Vec<String> {
 #[test]
 fn a_refusal_only_counts_where_something_listens() {
     let said = findings([
-        &["@refused 10.0.0.2 2380"],
-        &["@listens yes", "@heard m-1", "@refused 10.0.0.1 2380"],
-        &[],
+        &[
+            "@refused 10.0.0.2 2379",
+            "@refused 10.0.0.2 2380",
+            "@sent yes",
+        ],
+        &[
+            "@listens 2380",
+            "@listens 8472",
+            "@refused 10.0.0.1 2380",
+            "@heard m-1",
+            "@listened yes",
+        ],
+        &["@sent yes"],
     ]);
     assert_eq!(said.len(), 1, "{said:?}");
     assert!(
         said[0].starts_with("m-2: [network] m-1, m-3 cannot reach it at port 2380, 8472/udp;"),
         "{said:?}"
+    );
+}
+
+#[test]
+fn a_listener_that_has_ended_or_a_sender_that_was_lost_proves_nothing() {
+    let tried = ["@refused 10.0.0.2 2380", "@sent yes"];
+    let listens = ["@listens 2380", "@listens 8472"];
+    assert_eq!(findings([&tried, &listens, &tried]), [""; 0]);
+    assert_eq!(
+        findings([&[], &["@listens 8472", "@listened yes"], &[]]),
+        [""; 0]
     );
 }
 
