@@ -158,3 +158,34 @@ pub(crate) fn is_newer(one: &Secret, other: Option<&Secret>) -> bool {
     let rank = |secret: &Secret| Record::rank(secret.data.as_ref()?);
     rank(one) > other.and_then(rank)
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, from_value};
+
+    use super::*;
+
+    #[test]
+    fn a_rotation_of_format_4_can_be_finished() {
+        let read = |file: &str| -> Value {
+            serde_json::from_slice(
+                &std::fs::read(format!("tests/formats/4/unfinished/{file}")).unwrap(),
+            )
+            .unwrap()
+        };
+        let object: crate::crd::ControlPlane = from_value(read("control-plane.json")).unwrap();
+        assert!(crate::ops::rotate::under_way(&object.status.unwrap()).is_some());
+        let secrets: Vec<Secret> = from_value(read("secrets.json")["items"].take()).unwrap();
+        let mut keys = Keys::new(String::new(), "prod", secrets, None);
+        let mut steps = from_value::<crate::machine::keys::Keys>(read("keys.json"))
+            .unwrap()
+            .steps;
+        assert!(keys.is_rotating());
+        assert_eq!(keys.steps(), steps);
+
+        let old = keys.signer(Ca::Cluster).unwrap().key_pem;
+        steps.values_mut().for_each(|step| *step += 2);
+        assert!(keys.advance(&steps).unwrap() && !keys.is_rotating());
+        assert!(keys.signer(Ca::Cluster).unwrap().key_pem != old);
+    }
+}

@@ -45,7 +45,7 @@ fn capture() -> Result<()> {
                 .arg(folder.join("identity.txt")),
         )?;
         fs::create_dir(&volume)?;
-        saved::capture_state_directory(&built.join("seedbed"), &folder)?;
+        saved::capture_state_directory(format, &built.join("seedbed"), &folder)?;
     }
 
     let stage = SeedStage::joinable("capture", false)?;

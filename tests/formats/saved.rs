@@ -53,7 +53,7 @@ pub async fn capture_backup_and_move(
 }
 
 /// Has an earlier `program` make a cluster of one server.
-pub fn capture_state_directory(program: &Path, folder: &Path) -> Result<()> {
+pub fn capture_state_directory(format: u8, program: &Path, folder: &Path) -> Result<()> {
     let state = StateDir::for_test("capture")?;
     let laptop = &Servers::start(&state, 1)?.laptop;
     fs::copy(program, laptop.file("/usr/local/bin/seedbed"))?;
@@ -68,7 +68,13 @@ pub fn capture_state_directory(program: &Path, folder: &Path) -> Result<()> {
          seedbed up -f cluster.yaml && rm prod.seedbed/.gitignore",
     )?;
     let files = ["/root/cluster.yaml", "/root/prod.seedbed"].map(|path| laptop.file(path));
-    progress::output(Command::new("cp").arg("-r").args(files).arg(folder)).map(drop)
+    progress::output(Command::new("cp").arg("-r").args(files).arg(folder))?;
+    if format >= 4 {
+        laptop.shell_output(include_str!("unfinished.sh"))?;
+        let unfinished = laptop.file("/root/unfinished");
+        progress::output(Command::new("cp").arg("-r").arg(unfinished).arg(folder))?;
+    }
+    Ok(())
 }
 
 #[test]

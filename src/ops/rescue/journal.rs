@@ -118,3 +118,18 @@ impl Journal {
         Ok(remove(&rescue.site.state.file(FILE))?)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_journal_of_format_4_opens_whole() {
+        let state = State::at(Some("tests/formats/4/unfinished".into()), "prod");
+        let journal = Journal::open(&state).unwrap();
+        assert!(journal.restore.is_some());
+        let stored: serde_json::Value =
+            serde_json::from_slice(&fs::read(state.file(FILE)).unwrap()).unwrap();
+        assert_json_diff::assert_json_include!(actual: serde_json::json!(journal), expected: stored);
+    }
+}
