@@ -9,6 +9,7 @@
 mod address;
 mod announce;
 mod forward;
+mod health;
 mod servers;
 
 use std::fs::{self, File};

@@ -5,7 +5,6 @@ use std::io::{self, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
@@ -15,13 +14,10 @@ use tokio_util::sync::CancellationToken;
 use tower::BoxError;
 
 use super::PERIOD;
+use super::health::{Health, State};
 use crate::domain::sha256_hex;
 use crate::runtime::clock::Clock;
 use crate::workload::{Readiness, readyz};
-
-/// An API server that ends is unready for about a minute, and finishes its requests. One that stays so for longer has lost its
-/// etcd member, and its watches would be silent for ever.
-const LONGEST_UNREADY: Duration = Duration::from_secs(120);
 
 /// The API servers of the inventory.
 pub struct Servers {
@@ -29,11 +25,13 @@ pub struct Servers {
     /// With the hash of the kubeconfig that their clients were made from.
     listed: Mutex<(String, BTreeMap<SocketAddr, Arc<Server>>)>,
     turn: AtomicUsize,
+    clock: Clock,
 }
 
 struct Server {
     client: Mutex<Client>,
     readiness: Mutex<Option<Readiness>>,
+    health: Mutex<Health>,
     /// Cancelled to close its connections.
     connections: Mutex<CancellationToken>,
 }
@@ -49,6 +47,7 @@ impl Servers {
             own,
             listed: Mutex::default(),
             turn: AtomicUsize::new(0),
+            clock: Clock::system(),
         }
     }
 
@@ -58,7 +57,21 @@ impl Servers {
         if let Err(error) = updated.await {
             tracing::warn!(%error, "cannot use the machine's credentials");
         }
+        self.move_clients();
         sleep(PERIOD).await;
+    }
+
+    fn move_clients(&self) {
+        let probed = self.that(|_| true);
+        let all: Vec<Health> = probed
+            .iter()
+            .map(|(_, server)| *lock(&server.health))
+            .collect();
+        for ((_, server), health) in probed.iter().zip(&all) {
+            if health.loses_clients(&all, self.clock.monotonic()) {
+                std::mem::take(&mut *lock(&server.connections)).cancel();
+            }
+        }
     }
 
     async fn update(&self, listed: &[SocketAddr], kubeconfig: &str) -> Result<(), BoxError> {
@@ -91,7 +104,10 @@ impl Servers {
             let client = Client::try_from(config)?;
             match servers.get(address) {
                 Some(server) => *lock(&server.client) = client,
-                None => drop(servers.insert(*address, Server::watched(*address, client))),
+                None => drop(servers.insert(
+                    *address,
+                    Server::watched(*address, client, self.clock.clone()),
+                )),
             }
         }
         *known = hash;
@@ -141,28 +157,22 @@ impl Servers {
 
 impl Server {
     /// A server that is asked for as long as it is listed. Each has a task of its own, so that a silent one delays no other.
-    fn watched(address: SocketAddr, client: Client) -> Arc<Self> {
+    fn watched(address: SocketAddr, client: Client, clock: Clock) -> Arc<Self> {
         let server = Arc::new(Self {
             client: Mutex::new(client),
             readiness: Mutex::default(),
+            health: Mutex::default(),
             connections: Mutex::default(),
         });
-        let (listed, clock) = (Arc::downgrade(&server), Clock::system());
+        let listed = Arc::downgrade(&server);
         tokio::spawn(async move {
-            let mut was_ready = clock.monotonic();
             while let Some(server) = listed.upgrade() {
                 let client = lock(&server.client).clone();
-                let (readiness, is_off) = tokio::select! {
-                    readiness = readyz(&client) => (readiness, false),
-                    () = is_off(address) => (Readiness::Unreachable("its machine is off".to_owned()), true),
+                let (readiness, state) = tokio::select! {
+                    probed = probe(address, &client) => probed,
+                    () = is_off(address) => (Readiness::Unreachable("its machine is off".to_owned()), State::Off),
                 };
-                let now = clock.monotonic();
-                if readiness.is_ready() {
-                    was_ready = now;
-                } else if is_off || now.saturating_sub(was_ready) > LONGEST_UNREADY {
-                    was_ready = now;
-                    std::mem::take(&mut *lock(&server.connections)).cancel();
-                }
+                lock(&server.health).note(state, clock.monotonic());
                 let before = lock(&server.readiness).replace(readiness.clone());
                 if before.is_none_or(|before| before.is_ready() != readiness.is_ready()) {
                     tracing::info!(%address, ?readiness, "API server");
@@ -173,6 +183,22 @@ impl Server {
         });
         server
     }
+}
+
+async fn probe(address: SocketAddr, client: &Client) -> (Readiness, State) {
+    let readiness = readyz(client).await;
+    let state = match &readiness {
+        Readiness::Ready => State::Ready,
+        // This names the first check that fails, and `shutdown` is the last of all.
+        Readiness::NotReady(check) if check.starts_with("[-]shutdown") => State::ShuttingDown,
+        // Without a shutdown delay, it closes its port first.
+        Readiness::Unreachable(_) => match TcpStream::connect(address).await {
+            Err(error) if error.kind() == ErrorKind::ConnectionRefused => State::ShuttingDown,
+            _ => State::Failing,
+        },
+        Readiness::NotReady(_) | Readiness::OtherCluster => State::Failing,
+    };
+    (readiness, state)
 }
 
 /// Returns if the kernel of a server that is slow to answer gives no answer either. However busy that is, it accepts or refuses a
