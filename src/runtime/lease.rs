@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::api::{Api, PostParams};
+use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -98,6 +99,7 @@ pub struct Elector {
     candidate: Candidate,
     clock: Clock,
     leadership: Leadership,
+    refusals: Arc<Notify>,
 }
 
 impl Elector {
@@ -117,7 +119,19 @@ impl Elector {
             candidate: Candidate::new(identity, timings),
             clock: leadership.clock.clone(),
             leadership,
+            refusals: Arc::default(),
         }
+    }
+
+    /// Lets the holder keep the Lease while nobody can write it, as when etcd is full. All candidates need this setting.
+    pub(crate) fn sticky(mut self) -> Self {
+        self.candidate = self.candidate.sticky();
+        self
+    }
+
+    /// Notified whenever the Lease is free, and this candidate cannot write it.
+    pub(crate) fn refusals(&self) -> Arc<Notify> {
+        Arc::clone(&self.refusals)
     }
 
     /// Waits until this candidate leads, runs `work`, and releases the lease when that ends.
@@ -177,7 +191,10 @@ impl Elector {
         self.read().await?;
         match self.candidate.decide(self.clock.monotonic()) {
             Decision::Acquire => {
-                let won = self.write().await?;
+                let won = self
+                    .write()
+                    .await
+                    .inspect_err(|_| self.refusals.notify_waiters())?;
                 Ok((!won).then_some(self.candidate.timings().retry_period))
             }
             Decision::Wait(remaining) => Ok(Some(remaining)),
@@ -239,6 +256,10 @@ impl Elector {
             }
         };
         match written {
+            Ok(lease) if self.candidate.has_to_challenge() => {
+                self.candidate.observe(Some(lease), self.clock.monotonic());
+                Ok(false)
+            }
             Ok(lease) => {
                 self.candidate.won(lease, sent_at);
                 self.leadership.set(self.candidate.leading_until());
@@ -248,6 +269,14 @@ impl Elector {
                 if status.is_conflict() || status.is_not_found() || status.is_already_exists() =>
             {
                 Ok(false)
+            }
+            Err(error) if self.candidate.is_unchallenged() => {
+                tracing::warn!(lease = self.name, %error, "cannot write the lease, and reads it instead");
+                let sent_at = self.clock.monotonic();
+                self.read().await?;
+                self.candidate.confirm(sent_at);
+                self.leadership.set(self.candidate.leading_until());
+                Ok(self.candidate.is_unchallenged())
             }
             Err(error) => Err(error),
         }

@@ -55,7 +55,7 @@ pub async fn compete(
             address.give_up().await;
             failed
         };
-        match elector.lead(shutdown, holding).await {
+        match elector.sticky().lead(shutdown, holding).await {
             Ok(Some(Some(error))) => {
                 tracing::error!(%error, "cannot take the address");
                 shutdown.run_until_cancelled(sleep(ABSTAIN)).await;

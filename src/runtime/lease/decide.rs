@@ -5,6 +5,10 @@ use std::time::Duration;
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
+use kube::ResourceExt;
+
+/// On a sticky Lease: the candidate that is about to take it over. The holder removes it with its next renewal.
+const CHALLENGER: &str = "seedbed.dev/challenger";
 
 /// How long a term lasts and how often it is renewed. Defaults are client-go's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -115,6 +119,7 @@ pub struct Candidate {
     lease: Option<Lease>,
     free_at: Duration,
     leading_until: Option<Duration>,
+    is_sticky: bool,
 }
 
 impl Candidate {
@@ -126,7 +131,51 @@ impl Candidate {
             lease: None,
             free_at: Duration::ZERO,
             leading_until: None,
+            is_sticky: false,
         }
+    }
+
+    /// A candidate for a Lease that stays with its holder while nobody can write it.
+    ///
+    /// Whoever wants to take it over first writes a challenge into it, and then gives notice. So a holder that reads the Lease
+    /// without a challenge knows that nobody else leads before a notice has passed.
+    pub(super) fn sticky(self) -> Self {
+        Self {
+            is_sticky: true,
+            ..self
+        }
+    }
+
+    /// The time between a challenge and the takeover. It is part of the lease duration, so a takeover is no slower for it.
+    fn notice(&self) -> Duration {
+        self.timings.lease_duration * 4 / 5
+    }
+
+    /// The holder of a sticky Lease without a challenge.
+    fn unchallenged(&self) -> Option<&str> {
+        let lease = self
+            .lease
+            .as_ref()
+            .filter(|lease| self.is_sticky && !is_challenged(lease))?;
+        holder(lease.spec.as_ref())
+    }
+
+    /// Whether its next write is a challenge, which does not win the Lease.
+    pub(super) fn has_to_challenge(&self) -> bool {
+        self.unchallenged().is_some_and(|holder| holder != self.me)
+    }
+
+    /// Whether a read may stand in for its next write.
+    pub(super) fn is_unchallenged(&self) -> bool {
+        self.unchallenged() == Some(&self.me)
+    }
+
+    /// Extends its term if the read that was just observed, and was sent at `sent_at`, allows that.
+    pub(super) fn confirm(&mut self, sent_at: Duration) {
+        let until = self
+            .is_unchallenged()
+            .then(|| sent_at + self.notice() * 3 / 4);
+        self.leading_until = self.leading_until.max(until);
     }
 
     /// The name that is written into the lease.
@@ -158,6 +207,9 @@ impl Candidate {
                 None => now,
             };
         }
+        if lease.as_ref().is_some_and(is_challenged) && self.unchallenged().is_some() {
+            self.free_at = self.free_at.max(now.saturating_add(self.notice()));
+        }
         self.lease = lease;
     }
 
@@ -166,7 +218,10 @@ impl Candidate {
         let spec = self.lease.as_ref().and_then(|lease| lease.spec.as_ref());
         let observed = Observed {
             holder: holder(spec),
-            free_at: self.free_at,
+            free_at: match self.has_to_challenge() {
+                true => self.free_at.saturating_sub(self.notice()),
+                false => self.free_at,
+            },
             leading_until: self.leading_until,
         };
         decide(&observed, now, &self.me)
@@ -179,6 +234,15 @@ impl Candidate {
             lease.metadata.name = Some(name.to_owned());
             lease
         });
+        if self.has_to_challenge() {
+            lease
+                .annotations_mut()
+                .insert(CHALLENGER.to_owned(), self.me.clone());
+            return lease;
+        }
+        if let Some(annotations) = &mut lease.metadata.annotations {
+            annotations.remove(CHALLENGER);
+        }
         let spec = lease.spec.get_or_insert_default();
         if holder(Some(spec)) != Some(&self.me) {
             let first = spec.holder_identity.is_none() && spec.lease_transitions.is_none();
@@ -218,6 +282,10 @@ impl Candidate {
             .filter(|seconds| *seconds > 0)
             .map_or(self.timings.lease_duration, Duration::from_secs)
     }
+}
+
+fn is_challenged(lease: &Lease) -> bool {
+    lease.annotations().contains_key(CHALLENGER)
 }
 
 /// The holder; client-go releases with an empty name.

@@ -147,6 +147,8 @@ enum Event {
 enum Answer {
     Arrives,
     GetsLost,
+    /// The write is refused, and the candidate reads instead.
+    Refusal,
 }
 
 fn event() -> impl Strategy<Value = Event> {
@@ -156,6 +158,7 @@ fn event() -> impl Strategy<Value = Event> {
         4 => who.clone().prop_map(Event::Send),
         4 => who.clone().prop_map(|who| Event::Deliver(who, Answer::Arrives)),
         1 => who.clone().prop_map(|who| Event::Deliver(who, Answer::GetsLost)),
+        3 => who.clone().prop_map(|who| Event::Deliver(who, Answer::Refusal)),
         1 => who.prop_map(Event::Release),
         6 => (1..9_000_u64).prop_map(Event::Pass),
     ]
@@ -185,6 +188,7 @@ impl Server {
 
 struct Process {
     candidate: Candidate,
+    is_sticky: bool,
     /// Its monotonic clock starts at `origin`, and is `skew` per mille too fast.
     origin: Duration,
     skew: u32,
@@ -223,11 +227,23 @@ fn step(event: &Event, processes: &mut [Process], server: &mut Server, time: &mu
                 Decision::Yield(_) => restart(process),
             }
         }
+        Event::Deliver(who, Answer::Refusal) => {
+            let process = &mut processes[who];
+            let now = process.now(*time);
+            process.in_flight = None;
+            process.candidate.observe(server.lease.clone(), now);
+            process.candidate.confirm(now);
+        }
         Event::Deliver(who, answer) => {
             if let Some((lease, sent_at)) = processes[who].in_flight.take() {
                 let written = server.write(lease);
                 if let (Some(lease), Answer::Arrives) = (written, answer) {
-                    processes[who].candidate.won(lease, sent_at);
+                    let now = processes[who].now(*time);
+                    let candidate = &mut processes[who].candidate;
+                    match candidate.has_to_challenge() {
+                        true => candidate.observe(Some(lease), now),
+                        false => candidate.won(lease, sent_at),
+                    }
                 }
             }
         }
@@ -245,18 +261,43 @@ fn step(event: &Event, processes: &mut [Process], server: &mut Server, time: &mu
 /// A process that has lost or released the lease exits. Its successor has another identity.
 fn restart(process: &mut Process) {
     let name = format!("{}+", process.candidate.identity());
-    process.candidate = Candidate::new(&name, process.candidate.timings());
+    process.candidate = candidate(&name, process.is_sticky);
     process.in_flight = None;
 }
 
+fn candidate(name: &str, is_sticky: bool) -> Candidate {
+    let plain = Candidate::new(name, Timings::default());
+    if is_sticky { plain.sticky() } else { plain }
+}
+
+#[test]
+fn a_sticky_lease_outlasts_refused_writes_and_is_only_taken_with_notice() {
+    let [mut holder, mut other] = ["a", "b"].map(|name| candidate(name, true));
+    let lease = holder.desired("seedbed", wall());
+    holder.won(lease.clone(), Duration::ZERO);
+    other.observe(Some(lease), Duration::ZERO);
+    assert_eq!(other.decide(SECOND), Decision::Wait(seconds(2)));
+
+    holder.confirm(seconds(100));
+    assert_eq!(holder.leading_until(), Some(seconds(109)));
+
+    let challenged = other.desired("seedbed", wall());
+    other.observe(Some(challenged.clone()), seconds(100));
+    assert_eq!(other.decide(seconds(109)), Decision::Wait(seconds(3)));
+    holder.observe(Some(challenged), seconds(102));
+    holder.confirm(seconds(102));
+    assert_eq!(holder.leading_until(), Some(seconds(109)));
+}
+
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(250))]
+    #![proptest_config(ProptestConfig::with_cases(500))]
 
     /// There are never two leaders, whatever the order of reads, writes, delays, lost answers and
     /// releases, and with clocks whose speeds differ by up to 10 %.
     #[test]
     fn never_two_leaders(
         events in prop::collection::vec(event(), 1..120),
+        is_sticky in any::<bool>(),
         skews in prop::array::uniform3(0..100_u32),
         origins in prop::array::uniform3(0..1_000_u64),
     ) {
@@ -264,7 +305,8 @@ proptest! {
         let mut time = Duration::ZERO;
         let mut processes: Vec<Process> = (0..3)
             .map(|n| Process {
-                candidate: Candidate::new(&format!("p{n}"), Timings::default()),
+                candidate: candidate(&format!("p{n}"), is_sticky),
+                is_sticky,
                 origin: seconds(origins[n]),
                 skew: skews[n],
                 in_flight: None,
@@ -279,12 +321,13 @@ proptest! {
 
     /// After any history, a candidate without competition becomes the leader.
     #[test]
-    fn a_candidate_left_alone_leads(events in prop::collection::vec(event(), 1..80)) {
+    fn a_candidate_left_alone_leads(events in prop::collection::vec(event(), 1..80), is_sticky in any::<bool>()) {
         let mut server = Server::default();
         let mut time = Duration::ZERO;
         let mut processes: Vec<Process> = (0..3)
             .map(|n| Process {
-                candidate: Candidate::new(&format!("p{n}"), Timings::default()),
+                candidate: candidate(&format!("p{n}"), is_sticky),
+                is_sticky,
                 origin: Duration::ZERO,
                 skew: 0,
                 in_flight: None,
