@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use tokio::task::JoinSet;
+use tokio_util::task::AbortOnDropHandle;
 
+use crate::controllers::backups::first_aid;
 use crate::controllers::{self, context::Context};
 use crate::kube_ext::events::Events;
 use crate::kube_ext::{client, kubeconfig};
@@ -68,22 +70,24 @@ pub async fn run(settings: Settings) -> Result<(), OperatorError> {
     let writing = client::fenced(config, &metrics, leadership.clone())?;
     if preflight::wait_until_met(&reading, &settings, &met, &shutdown).await {
         let identity = settings.identity();
-        let events = Events::new(
-            writing.clone(),
-            "seedbed",
-            &identity,
-            clock.clone(),
-            metrics.clone(),
-        );
+        let events = |client: &kube::Client| {
+            Events::new(
+                client.clone(),
+                "seedbed",
+                &identity,
+                clock.clone(),
+                metrics.clone(),
+            )
+        };
         let context = Arc::new(Context::new(
-            writing,
+            writing.clone(),
             leadership.clone(),
-            clock,
-            events,
+            clock.clone(),
+            events(&writing),
             metrics.clone(),
         ));
         let elector = Elector::new(
-            reading,
+            reading.clone(),
             &settings.namespace,
             &settings.lease_name,
             &identity,
@@ -91,6 +95,13 @@ pub async fn run(settings: Settings) -> Result<(), OperatorError> {
             leadership,
         );
         let namespaces = settings.watched();
+        let aid = first_aid(
+            Arc::clone(&context),
+            namespaces.clone(),
+            elector.refusals(),
+            events(&reading),
+        );
+        let _aid = AbortOnDropHandle::new(tokio::spawn(aid));
         let mut running = JoinSet::new();
         let led = elector
             .lead(&shutdown, || {

@@ -1,4 +1,4 @@
-//! The backups on machines, as the operator reaches them: through their agents.
+//! The agents beside the members of an EtcdCluster. They keep its backups, and know why a member does not start.
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ use crate::machine::backups::{Listing, ROUTE};
 use crate::objects::etcd_cluster::owner;
 use crate::pki::inventory::{OperatorIdentity, operator_client};
 use crate::pki::issue::issue_leaf;
-use crate::pki::{Ca, secret_names, state};
+use crate::pki::{Ca, KeyPair, secret_names, state};
 
 struct Agent {
     machine: String,
@@ -39,6 +39,39 @@ pub(super) async fn replicas(
     reach: &Reach,
     cluster: &EtcdCluster,
 ) -> Result<Vec<Arc<dyn Replica>>, Error> {
+    let agents = agents(reach, cluster).await?.into_iter();
+    Ok(agents
+        .map(|agent| Arc::new(agent) as Arc<dyn Replica>)
+        .collect())
+}
+
+/// The certificate of a CA, and one that it has just signed for the operator.
+pub(super) async fn credentials(
+    reach: &Reach,
+    cluster: &EtcdCluster,
+    ca: Ca,
+    identity: OperatorIdentity,
+) -> Result<(String, KeyPair), Error> {
+    let name = secret_names::ca(&cluster.name_any(), ca);
+    let found = get_opt(&api::<Secret>(&reach.client, cluster), &name).await;
+    let data = found.map_err(seed("a CA"))?.and_then(|secret| secret.data);
+    let ca = data.and_then(|data| state::ca(&name, &data).ok()?.pair());
+    let ca = ca.ok_or_else(|| Error::Cluster(format!("there is no CA in Secret {name}")))?;
+    let validity = 2 * Bound::BackupMilliseconds.time();
+    let own = issue_leaf(
+        &operator_client(identity),
+        &ca,
+        KeyAlgorithm::EcdsaP256,
+        validity,
+        reach.clock.now(),
+    );
+    Ok((
+        ca.certificate_pem,
+        own.map_err(|error| Error::Cluster(error.to_string()))?,
+    ))
+}
+
+async fn agents(reach: &Reach, cluster: &EtcdCluster) -> Result<Vec<Agent>, Error> {
     let (agent, ca) = match owner(cluster) {
         Some(name) => {
             let found = get(&api::<ControlPlane>(&reach.client, cluster), name).await;
@@ -50,44 +83,26 @@ pub(super) async fn replicas(
         None => (cluster.spec.agent.clone(), Ca::EtcdAgent),
     };
     let port = agent.and_then(|agent| u16::try_from(agent.port?).ok());
-    let name = secret_names::ca(&cluster.name_any(), ca);
-    let found = get_opt(&api::<Secret>(&reach.client, cluster), &name).await;
-    let data = found
-        .map_err(seed("the agents' CA"))?
-        .and_then(|secret| secret.data);
-    let ca = data.and_then(|data| state::ca(&name, &data).ok()?.pair());
-    let ca = ca.ok_or_else(|| Error::Cluster(format!("there is no CA in Secret {name}")))?;
-    let (spec, validity) = (
-        operator_client(OperatorIdentity::Agent),
-        2 * Bound::BackupMilliseconds.time(),
-    );
-    let identity = issue_leaf(
-        &spec,
-        &ca,
-        KeyAlgorithm::EcdsaP256,
-        validity,
-        reach.clock.now(),
-    );
-    let identity = identity.map_err(|error| Error::Cluster(error.to_string()))?;
-    let replica = |(machine, host): (String, String)| {
+    let (ca_pem, identity) = credentials(reach, cluster, ca, OperatorIdentity::Agent).await?;
+    let connect = |(machine, host): (String, String)| {
         let port = port.unwrap_or(AGENT_PORT);
         let at = HostPort { host, port };
         let server = Server {
             at: &at,
             name: None,
-            ca_pem: &ca.certificate_pem,
+            ca_pem: &ca_pem,
             identity: &identity,
             namespace: &cluster.namespace().unwrap_or_default(),
         };
         let client = reach.dialer.client(&server, Arc::clone(&reach.may_write));
         let client = client.map_err(|error| Error::Cluster(error.to_string()))?;
-        Ok(Arc::new(Agent {
+        Ok(Agent {
             machine,
             at,
             client,
-        }) as Arc<dyn Replica>)
+        })
     };
-    holders(cluster).into_iter().map(replica).collect()
+    holders(cluster).into_iter().map(connect).collect()
 }
 
 impl Agent {

@@ -2,11 +2,14 @@
 //!
 //! The cluster's reconcile starts at most one job at a time, so a backup never runs beside a defragmentation, and reports what
 //! the last one has found. `plan` decides; `take` and `upkeep` are the jobs; `turns` shares the operator among tenants; `agents`
-//! reaches the store on machines. Nothing here is a record: a new operator reads the store and asks the members again.
+//! reaches the store on machines; `room` repairs a full database, and `first_aid` has it do so while no operator can lead.
+//! Nothing here is a record: a new operator reads the store and asks the members again.
 
 mod agents;
 mod chores;
+mod first_aid;
 mod plan;
+pub(crate) mod room;
 mod take;
 mod turns;
 mod upkeep;
@@ -17,8 +20,10 @@ use futures::future::join_all;
 use kube::{Client, ResourceExt};
 
 pub(crate) use self::chores::Chores;
+pub(crate) use self::first_aid::first_aid;
 pub(crate) use self::plan::{
-    awaited, in_words, set_condition, upgrade_of_control_plane, upgrade_of_etcd, why_idle,
+    awaited, in_words, lacks_room, set_condition, upgrade_of_control_plane, upgrade_of_etcd,
+    why_idle,
 };
 use super::context::Context;
 use super::dialer::Dialer;

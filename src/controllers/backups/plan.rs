@@ -7,10 +7,13 @@ use kube::ResourceExt;
 
 use crate::backup::{Cause, Manifest};
 use crate::bounds::Bound;
-use crate::conditions::{BACKED_UP, Conditions, MEMBERSHIP_SETTLED, Reason, State, is_true};
+use crate::conditions::{
+    BACKED_UP, Conditions, EventReason, MEMBERSHIP_SETTLED, Reason, State, is_true,
+};
 use crate::crd::{self, BackupStatus, ControlPlane, EtcdCluster, RolloutPhase, RolloutStatus};
 use crate::domain::{KubeVersion, rfc3339, untrusted};
 use crate::etcd::Space;
+use crate::kube_ext::events::EventSpec;
 use crate::membership::{AlarmKind, Answer, MemberHealth, MemberView, MemberViews, health};
 use crate::objects::etcd_cluster::owner;
 use crate::objects::hold::Hold;
@@ -412,20 +415,26 @@ pub fn in_order(views: &MemberViews) -> Vec<&MemberView> {
 pub fn is_worthwhile(space: Space, members: usize) -> bool {
     let unused = space.file_bytes.saturating_sub(space.used_bytes);
     let is_wasteful = space.file_bytes >= SMALL_BYTES && unused >= space.file_bytes / 100 * 45;
-    let is_tight = space.file_bytes >= space.quota_bytes / 10 * 8 && frees_some(space);
-    is_tight || (is_wasteful && members > 1)
+    let is_filling = space.file_bytes >= space.quota_bytes / 10 * 8 && frees_some(space);
+    is_filling || (is_wasteful && members > 1)
 }
 
 pub fn frees_some(space: Space) -> bool {
     space.file_bytes.saturating_sub(space.used_bytes) >= space.file_bytes / 10
 }
 
-/// What to do if the alarm of a full database has to stay: with less than a tenth of the quota free, it would be back at once.
-pub fn lacks_room(cluster: &EtcdCluster, spaces: &[Space]) -> Option<String> {
-    let tight = spaces
-        .iter()
-        .find(|space| space.file_bytes > space.quota_bytes / 10 * 9)?;
-    let field = owner(cluster).map_or("spec.extraArgs", |_| "spec.etcd.extraArgs");
+/// Whether the alarm of a full database has to stay: with less than a tenth of the quota free, it would be back at once.
+pub fn is_tight(space: &Space) -> bool {
+    space.file_bytes > space.quota_bytes / 10 * 9
+}
+
+/// What to do about a database that is still `tight` after a compaction.
+pub fn lacks_room(is_stacked: bool, tight: Space) -> String {
+    let field = if is_stacked {
+        "spec.etcd.extraArgs"
+    } else {
+        "spec.extraArgs"
+    };
     let (used, quota) = (tight.file_bytes, tight.quota_bytes);
     let enough = used
         .max(quota)
@@ -433,10 +442,17 @@ pub fn lacks_room(cluster: &EtcdCluster, spaces: &[Space]) -> Option<String> {
         .min(Bound::BackupBytes.limit() as u64)
         >> 20
         << 20;
-    Some(format!(
+    format!(
         "that has left {} of the quota of {} in use: delete objects, or raise quota-backend-bytes in {field} to {enough}",
         in_words(used),
         in_words(quota)
+    )
+}
+
+pub fn repaired(cluster: &EtcdCluster) -> EventSpec {
+    EventReason::DatabaseRepaired.event(format!(
+        "the database of {} had reached its quota, and takes writes again; if this recurs, raise quota-backend-bytes",
+        cluster.name_any()
     ))
 }
 

@@ -1,8 +1,7 @@
 //! The job that defragments one member, or makes room in a full database.
 
-use kube::ResourceExt;
-
 use super::plan::{self, Outcome, Upkeep, in_words};
+use super::room::{Room, make_room};
 use super::{Job, endpoint, take};
 use crate::bounds::Bound;
 use crate::conditions::EventReason;
@@ -91,35 +90,23 @@ impl Job {
         Ok(true)
     }
 
-    /// API servers cannot compact a full database, because they write a key to agree on that.
     async fn make_room(&self, views: &MemberViews, is_new: bool) -> Result<Upkeep, EtcdError> {
         let members = plan::in_order(views);
-        let spaces = || futures::future::try_join_all(members.iter().map(|one| self.space(one)));
-        let Some(leader) = members.last().map(|leader| endpoint(&leader.peer_url)) else {
-            return Ok(Upkeep::Again);
-        };
-        if plan::lacks_room(&self.cluster, &spaces().await?).is_some() {
-            let revision = self.etcd.space(&leader).await?.revision;
-            for member in &members {
-                self.etcd
-                    .compact(&endpoint(&member.peer_url), revision)
-                    .await?;
-                let space = self.space(member).await?;
-                // Pages count as used until the next write, so only an attempt shows what a compaction has freed.
-                if (is_new || plan::frees_some(space)) && !self.defragment(member, space).await? {
-                    return Ok(Upkeep::Again);
+        let endpoints: Vec<_> = members.iter().map(|one| endpoint(&one.peer_url)).collect();
+        let defragment = |index: usize, space| self.defragment(members[index], space);
+        Ok(
+            match make_room(&*self.etcd, &endpoints, is_new, defragment).await? {
+                Room::Later => Upkeep::Again,
+                Room::Lacking(space) => {
+                    Upkeep::StillFull(plan::lacks_room(owner(&self.cluster).is_some(), space))
                 }
-            }
-        }
-        if let Some(why) = plan::lacks_room(&self.cluster, &spaces().await?) {
-            return Ok(Upkeep::StillFull(why));
-        }
-        self.etcd.disarm_no_space(&leader).await?;
-        let note = format!(
-            "the database of {} had reached its quota, and takes writes again; if this recurs, raise quota-backend-bytes",
-            self.cluster.name_any()
-        );
-        self.tell(EventReason::DatabaseRepaired, note).await;
-        Ok(Upkeep::NotNeeded)
+                Room::Made => {
+                    self.events
+                        .publish(&self.cluster, &plan::repaired(&self.cluster))
+                        .await;
+                    Upkeep::NotNeeded
+                }
+            },
+        )
     }
 }
