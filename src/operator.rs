@@ -64,7 +64,7 @@ pub async fn run(settings: Settings) -> Result<(), OperatorError> {
         shutdown.clone(),
     ));
 
-    let config = kubeconfig::infer().await?;
+    let config = seed_config().await?;
     let leadership = Leadership::none(clock.clone());
     let reading = client::unfenced(config.clone(), &metrics)?;
     let writing = client::fenced(config, &metrics, leadership.clone())?;
@@ -124,4 +124,14 @@ pub async fn run(settings: Settings) -> Result<(), OperatorError> {
         served?;
     }
     Ok(())
+}
+
+async fn seed_config() -> Result<kube::Config, OperatorError> {
+    let config = kubeconfig::infer().await?;
+    #[cfg(target_os = "linux")]
+    if let Some(own) = crate::runtime::own_cluster::OwnCluster::from_environment() {
+        let forwarded = crate::virtual_ip::own_cluster::forwarded(own, config).await;
+        return Ok(forwarded.map_err(kube::Error::Service)?);
+    }
+    Ok(config)
 }

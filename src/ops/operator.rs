@@ -23,6 +23,7 @@ use crate::ops::state::State;
 use crate::ops::wait::Wait;
 use crate::reporter::say;
 use crate::resolve::control_plane::endpoint::{Endpoints, for_nodes};
+use crate::runtime::own_cluster::OwnCluster;
 use crate::workload::restarts::has_no_old_pods;
 use crate::yaml;
 
@@ -97,7 +98,7 @@ impl<'a> Operator<'a> {
         }
     }
 
-    /// The proxy of the machines, for backups.
+    /// The proxy of the machines, for backups, and the way to the API servers.
     fn variables(&self) -> Vec<Value> {
         let file = self
             .control_plane
@@ -111,6 +112,7 @@ impl<'a> Operator<'a> {
             .iter()
             .filter_map(|one| one.split_once('='))
             .map(|(name, value)| json!({"name": name, "value": value}))
+            .chain(OwnCluster::variables(self.control_plane))
             .collect()
     }
 
@@ -121,7 +123,7 @@ impl<'a> Operator<'a> {
             json!(self.variables()),
         );
         format!(
-            "{usual}\n# For backups to a Service, and through a proxy.\ndnsPolicy: {}\nextraEnv: {variables}\n",
+            "{usual}\n# For backups to a Service.\ndnsPolicy: {}\n# For a proxy, and to reach the API servers without the endpoint.\nextraEnv: {variables}\n",
             self.dns_policy
         )
     }

@@ -285,6 +285,9 @@ spec:
       tolerations:
         - effect: NoSchedule
           operator: Exists
+        - effect: NoExecute
+          key: node.kubernetes.io/unreachable
+          value: never
       affinity:
         nodeAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:

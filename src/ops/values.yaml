@@ -21,6 +21,8 @@ podAnnotations:
   seedbed.dev/stays-on-drain: "true"
 tolerations:
 - {operator: Exists, effect: NoSchedule}
+# This matches no taint. It displaces the default toleration, with which a new pod could be scheduled on a dead server.
+- {key: node.kubernetes.io/unreachable, value: never, effect: NoExecute}
 affinity:
   nodeAffinity:
     requiredDuringSchedulingIgnoredDuringExecution:

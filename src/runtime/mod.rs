@@ -11,6 +11,7 @@ pub mod backoff;
 pub mod health;
 pub mod lease;
 pub mod metrics;
+pub(crate) mod own_cluster;
 pub mod permissions;
 pub mod preflight;
 pub mod settings;

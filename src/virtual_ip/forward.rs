@@ -65,7 +65,16 @@ fn shares_port() -> Option<bool> {
 }
 
 async fn accept(endpoint: SocketAddr, servers: &Servers, room: &Arc<Semaphore>) -> io::Result<()> {
-    let listener = listen(endpoint)?;
+    forward(listen(endpoint)?, servers, room).await;
+    Ok(())
+}
+
+/// Forwards the connections to a port that is open already, for ever.
+pub async fn serve(listener: TcpListener, servers: &Servers) {
+    forward(listener, servers, &Arc::new(Semaphore::new(CONNECTIONS))).await;
+}
+
+async fn forward(listener: TcpListener, servers: &Servers, room: &Arc<Semaphore>) {
     while let Ok(place) = Arc::clone(room).acquire_owned().await {
         let mut client = match listener.accept().await {
             Ok((client, _)) => client,
@@ -91,7 +100,6 @@ async fn accept(endpoint: SocketAddr, servers: &Servers, room: &Arc<Semaphore>) 
             }
         });
     }
-    Ok(())
 }
 
 fn listen(endpoint: SocketAddr) -> io::Result<TcpListener> {

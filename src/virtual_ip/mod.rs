@@ -1,15 +1,17 @@
 //! `seedbed virtual-ip`: the process that forwards connections to ready API servers. On a control-plane machine, it competes for
 //! the shared address and forwards that. For `endpoint.nodeLocal`, it forwards a port of loopback on every machine.
 //!
-//! Moving an address resets its connections, so it stays where it is while API servers restart. `servers` knows which of them are
-//! ready, `forward` sends new connections there, `address` holds the address for as long as this machine holds a Lease, and
-//! `announce` tells the network. systemd runs this process, not the kubelet, whose pods end with each minor upgrade. The agent
-//! starts it again whenever it has ended.
+//! Moving an address resets its connections, so it stays where it is while API servers restart. `servers` knows which of them
+//! are ready, `forward` sends new connections there, `health` decides when to close old ones, `own_cluster` does the same
+//! inside the operator, `address` holds the address for as long as this machine holds a Lease, and `announce` tells the
+//! network. systemd runs this process, not the kubelet, whose pods end with each minor upgrade. The agent starts it again
+//! whenever it has ended.
 
 mod address;
 mod announce;
 mod forward;
 mod health;
+pub mod own_cluster;
 mod servers;
 
 use std::fs::{self, File};

@@ -17,6 +17,7 @@ use crate::kube_ext::read::get_opt;
 use crate::machine::host::Reach;
 use crate::objects::names::ANNOTATION_ACCEPT_ENDPOINT;
 use crate::resolve::control_plane::endpoint::{Endpoints, for_people};
+use crate::runtime::own_cluster::OwnCluster;
 use crate::workload::client::CALL_DEADLINE;
 use crate::workload::{Readiness, restarts};
 
@@ -155,7 +156,11 @@ async fn is_rolled_out(client: &Client) -> bool {
     found.as_ref().is_none_or(restarts::is_rolled_out)
 }
 
+/// The endpoint that this process depends on.
 fn own_server() -> Option<HostPort> {
+    if OwnCluster::from_environment().is_some() {
+        return None;
+    }
     Some(HostPort {
         host: std::env::var("KUBERNETES_SERVICE_HOST").ok()?,
         port: std::env::var("KUBERNETES_SERVICE_PORT")
