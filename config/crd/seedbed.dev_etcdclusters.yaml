@@ -883,7 +883,7 @@ spec:
                     - null
                     type: string
                   timeout:
-                    description: "How long a member must be unreachable before it counts as lost, a Go duration of 1m to 24h. Default\n5m."
+                    description: "How long a member must be unreachable, or unable to start on its data, before it counts as lost. A Go duration of 1m\nto 24h. Default 5m."
                     maxLength: 32
                     minLength: 1
                     type: string
@@ -1625,6 +1625,10 @@ spec:
                       description: Name of the member.
                       maxLength: 128
                       type: string
+                    quotaUsedPercent:
+                      description: How much of its quota the database file takes, in steps of 5 percent. Only set from 80 percent.
+                      format: int32
+                      type: integer
                     raftAppliedIndex:
                       description: Applied Raft index.
                       format: int64

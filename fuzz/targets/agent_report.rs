@@ -1,12 +1,14 @@
 //! Reports of agents. Whoever controls a machine controls its report.
 
 use seedbed::machine::host::{HostChange, HostReport};
+use seedbed::machine::member::MemberReport;
 use seedbed::machine::restore::RestoreReport;
 use seedbed::machine::{Impact, MachineReport, WantedFile};
 
 pub fn run(data: &[u8]) {
     let is_plain = |text: &str| text.chars().count() < 1_024 && !text.chars().any(char::is_control);
     let _ = HostReport::from_json(&String::from_utf8_lossy(data));
+    let _ = serde_json::from_slice::<MemberReport>(data);
     if let Ok(report) = RestoreReport::from_json(&String::from_utf8_lossy(data), "") {
         let unusable = report.inspected.and_then(Result::err);
         let texts = [report.member, report.failed, unusable];

@@ -373,8 +373,8 @@ pub enum CaKeysOnNodes {
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeLoss {
-    /// How long a member must be unreachable before it counts as lost, a Go duration of 1m to 24h. Default
-    /// 5m.
+    /// How long a member must be unreachable, or unable to start on its data, before it counts as lost. A Go duration of 1m
+    /// to 24h. Default 5m.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 32))]
     #[x_kube(validation = rules::duration("timeout", "1m", "24h"))]

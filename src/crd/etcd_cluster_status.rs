@@ -136,6 +136,9 @@ pub struct MemberStatus {
     /// Size of the database file, in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub db_size_bytes: Option<i64>,
+    /// How much of its quota the database file takes, in steps of 5 percent. Only set from 80 percent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quota_used_percent: Option<i32>,
     /// Alarms of this member: NOSPACE, CORRUPT.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8), inner(length(min = 1, max = 1024)))]

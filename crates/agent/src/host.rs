@@ -59,7 +59,7 @@ pub(super) fn call(settings: &Settings) -> Result<bool, ChangeError> {
 
 /// Has systemd run a `command` of this program, unless something else waits for it.
 pub(super) fn summon(settings: &Settings, command: &str) -> io::Result<()> {
-    match settings.state.join(SCRIPT).exists() {
+    match has_order(settings) {
         true => Ok(()),
         false => install(settings, &env::current_exe()?, command),
     }
@@ -159,6 +159,11 @@ pub(super) fn free_pod(settings: &Settings) -> io::Result<()> {
     order(settings, "systemctl --no-block restart kubelet").map(drop)
 }
 
+/// Whether an order is waiting, such as a restart of the kubelet.
+pub(super) fn has_order(settings: &Settings) -> bool {
+    settings.state.join(SCRIPT).exists()
+}
+
 /// Leaves a script for systemd that runs one command. It deletes itself first: the next one may be that of a change.
 pub(super) fn order(settings: &Settings, command: &str) -> io::Result<PathBuf> {
     let script = settings.state.join(SCRIPT);
@@ -172,8 +177,7 @@ pub(super) fn order(settings: &Settings, command: &str) -> io::Result<PathBuf> {
 /// Has systemd write a new `note`, and waits for that briefly. The old one stays until then.
 pub(super) fn ask(settings: &Settings, note: &Path, command: &str) -> io::Result<()> {
     let before = written(note);
-    // Another order is waiting, such as a restart of the kubelet.
-    if settings.state.join(SCRIPT).exists() {
+    if has_order(settings) {
         return Ok(());
     }
     let to = shell_word(&note.to_string_lossy());

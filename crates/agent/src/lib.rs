@@ -10,7 +10,8 @@
 //! That process also writes the files that may be anywhere (`host_files`), upgrades containerd (`runtime`), points a
 //! kubelet at another endpoint (`rebind`), and reboots (`reboot`). `rejoin` starts a new etcd
 //! member on an old disk, `restore` founds etcd anew, `backups` keeps encrypted backups, `last_line` says why something has
-//! ended, and `virtual_ip` starts the process for a shared address.
+//! ended, `member` says why etcd does not start, `node` brings a deleted Node back, and `virtual_ip` starts the process for a
+//! shared address.
 //!
 //! Apart from backups, the agent never reveals the content of a file and writes only files of the machine config. It connects to
 //! nothing but the static pods of its machine, and a new endpoint of its cluster (`reach`). A new verb gets its route in `server`, a file of its own, and its type in `machine`, which the
@@ -48,6 +49,7 @@ cfg_select! {
         mod image;
         mod journal;
         mod last_line;
+        mod member;
         mod on_host;
         mod pause;
         mod program;

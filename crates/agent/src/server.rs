@@ -27,10 +27,11 @@ use crate::changes::{ChangeError, read_once};
 use crate::clock::Clock;
 use crate::machine::backups::ROUTE as BACKUPS;
 use crate::machine::host::{HostChange, HostReport};
+use crate::machine::member::ROUTE as MEMBER;
 use crate::machine::restore::ROUTE as RESTORE;
 use crate::machine::{AGENT_FOLDER, AGENT_STATE_FOLDER, Change, MIN_FREE_SPACE, MachineReport};
 use crate::report::TooManyFiles;
-use crate::{changes, disk, gates, host, listen, pause, reach, reboot, rejoin, report, restart, restore, runtime, tls, update};
+use crate::{changes, disk, gates, host, listen, member, pause, reach, reboot, rejoin, report, restart, restore, runtime, tls, update};
 
 /// Pause before a change that the file system has stopped is tried again.
 pub(crate) const RETRY: Duration = Duration::from_secs(10);
@@ -245,6 +246,7 @@ pub fn routes(agent: Arc<Agent>) -> Router {
         .route("/v1/changes", post(post_change))
         .route("/v1/confirmations", post(post_confirmation))
         .route("/v1/rejoin", post(post_rejoin))
+        .route(MEMBER, get(get_member))
         .route(RESTORE, get(get_restore).post(post_restore))
         .route(
             &format!("{RESTORE}/{{restore}}/{{offset}}"),
@@ -380,8 +382,15 @@ async fn post_confirmation(State(agent): State<Arc<Agent>>, body: Bytes) -> Resp
     .await
 }
 
+async fn get_member(State(agent): State<Arc<Agent>>) -> Result<String, (StatusCode, String)> {
+    as_json(agent.work(member::report).await)
+}
+
 async fn get_restore(State(agent): State<Arc<Agent>>) -> Result<String, (StatusCode, String)> {
-    let report = agent.work(restore::report).await;
+    as_json(agent.work(restore::report).await)
+}
+
+fn as_json(report: Result<impl serde::Serialize, ChangeError>) -> Result<String, (StatusCode, String)> {
     let report = report.map_err(|error| refused(&error))?;
     let text = serde_json::to_string(&report);
     text.map_err(|error| (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))

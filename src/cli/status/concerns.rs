@@ -34,6 +34,14 @@ pub(super) fn of_control_plane(view: &View) -> Vec<String> {
             .filter_map(|status| status.endpoint_change.clone()),
     );
     concerns.extend(of_keys(view));
+    let fullest = view
+        .members()
+        .iter()
+        .filter_map(|member| member.quota_used_percent)
+        .max();
+    concerns.extend(fullest.map(|percent| {
+        format!("etcd's database takes {percent}% of its quota; delete objects, or raise quota-backend-bytes in etcd's extraArgs")
+    }));
     // The summary has the cause if a pod fails, or if no Node is Ready.
     let status = view.control_plane.status.as_ref();
     if let Some(status) =

@@ -1,5 +1,6 @@
 //! The agents beside the members of an EtcdCluster. They keep its backups, and know why a member does not start.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -17,6 +18,7 @@ use super::plan::holders;
 use super::take::{api, seed};
 use crate::backup::{Error, Replica, Write};
 use crate::bounds::Bound;
+use crate::controllers::context::Context;
 use crate::controllers::dialer::Server;
 use crate::controllers::machines::agents::answer;
 use crate::crd::rules::AGENT_PORT;
@@ -24,6 +26,7 @@ use crate::crd::{ControlPlane, EtcdCluster, KeyAlgorithm};
 use crate::domain::HostPort;
 use crate::kube_ext::read::{get, get_opt};
 use crate::machine::backups::{Listing, ROUTE};
+use crate::machine::member::{self, MemberReport};
 use crate::objects::etcd_cluster::owner;
 use crate::pki::inventory::{OperatorIdentity, operator_client};
 use crate::pki::issue::issue_leaf;
@@ -43,6 +46,28 @@ pub(super) async fn replicas(
     Ok(agents
         .map(|agent| Arc::new(agent) as Arc<dyn Replica>)
         .collect())
+}
+
+/// What the agents of these `machines` say of their members. Leaves out those that do not say.
+pub(crate) async fn member_reports(
+    context: &Context,
+    cluster: &EtcdCluster,
+    machines: &[String],
+) -> BTreeMap<String, MemberReport> {
+    let mut agents = agents(&Reach::new(context), cluster)
+        .await
+        .unwrap_or_default();
+    agents.retain(|agent| machines.contains(&agent.machine));
+    let asked = agents.into_iter().map(|agent| async move {
+        let request = http::Request::get(member::ROUTE).body(Vec::new()).ok()?;
+        let text = answer(&agent.client, request, &agent.at).await.ok()?;
+        Some((agent.machine, serde_json::from_str(&text).ok()?))
+    });
+    futures::future::join_all(asked)
+        .await
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 /// The certificate of a CA, and one that it has just signed for the operator.

@@ -19,6 +19,7 @@ use std::sync::Arc;
 use futures::future::join_all;
 use kube::{Client, ResourceExt};
 
+pub(crate) use self::agents::member_reports;
 pub(crate) use self::chores::Chores;
 pub(crate) use self::first_aid::first_aid;
 pub(crate) use self::plan::{

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kube::ResourceExt;
 
-use super::observed::BackupRecord;
+use super::observed::{BackupRecord, Faults};
 use super::plan::rollout::Published;
 use super::probe_history::ProbeHistory;
 use crate::controllers::backups::Chores;
@@ -36,6 +36,8 @@ pub struct Memory {
     backup: Expiring<BackupRecord>,
     /// What earlier probes of the members have shown.
     pub probes: ProbeHistory,
+    /// What agents have last said of members that are down.
+    pub faults: Expiring<Faults>,
     /// The cluster's own machines, if nothing was left to write for them.
     pub machines: Expiring<Unchanged<InOrder>>,
     /// What the driver knows of these machines.

@@ -8,6 +8,7 @@
 //! own machines, `resolve` and `machines` do so here, and `rollout` hands running ones to the driver of machines.
 
 mod act;
+mod faults;
 mod keyspaces;
 mod ledger_backup;
 mod machines;
@@ -155,11 +156,8 @@ fn measure(observed: &Observed, machines: Option<&Machines>, context: &Context<'
             metrics.certificates_expire("EtcdCluster", &uid, *expiry);
         }
     }
-    let etcd = context.etcd();
     let databases = observed.views.answers().filter_map(|(view, answer)| {
-        let member = probe::endpoint(&view.peer_url);
-        let quota = i64::try_from(etcd.as_ref()?.probed_quota(&member)?);
-        Some((answer.db_size_bytes, quota.unwrap_or(i64::MAX)))
+        Some((answer.db_size_bytes, *observed.quotas.get(&view.name)?))
     });
     let fullest = databases.min_by_key(|(size, quota)| quota.saturating_sub(*size));
     let (size, quota) = fullest.unzip();

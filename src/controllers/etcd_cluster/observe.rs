@@ -12,7 +12,7 @@ use kube::{Api, Resource, ResourceExt};
 use super::ledger_backup::backup;
 use super::memory::Context;
 use super::observed::{LedgerBackup, Observed, ledger_of};
-use super::{keyspaces, marks, probe};
+use super::{faults, keyspaces, marks, probe};
 use crate::controllers::error::{Error, Stop};
 use crate::controllers::fair_limit::Permit;
 use crate::crd::{EtcdCluster, Ledger, Machine};
@@ -61,6 +61,8 @@ pub async fn observe(
         views: MemberViews::default(),
         machines: BTreeMap::new(),
         sees: BTreeMap::new(),
+        faults: BTreeMap::new(),
+        quotas: BTreeMap::new(),
         keyspaces: None,
         marks: BTreeMap::new(),
         snapshot_verified_at: context.memory.probes.snapshot_verified_at(),
@@ -151,15 +153,22 @@ impl Observed {
         let expected = probe::members(ledger);
         besides.extend(self.silent_before(ledger));
         let (alone, dialer) = (owner(&self.cluster).is_none(), &**context.dialer());
-        let (views, mut machines) = permit
+        let (views, mut machines, faults) = permit
             .while_waiting(async {
                 futures::join!(
                     probe::views(&etcd, &expected),
-                    probe::machines(&besides, alone, probe::SILENT_TIMEOUT, dialer)
+                    probe::machines(&besides, alone, probe::SILENT_TIMEOUT, dialer),
+                    Box::pin(faults::ask(&self.cluster, context))
                 )
             })
             .await;
+        let quotas = views.answers().filter_map(|(view, _)| {
+            let quota = etcd.probed_quota(&probe::endpoint(&view.peer_url))?;
+            Some((view.name.clone(), quota.try_into().unwrap_or(i64::MAX)))
+        });
+        self.quotas = quotas.collect();
         self.views = views;
+        self.faults = faults;
         let silent = self.silent(&machines);
         let (sees, others) = permit
             .while_waiting(async {

@@ -9,9 +9,13 @@ use serde::{Deserialize, Serialize};
 use super::plan::keyspaces::KeyspaceFacts;
 use crate::crd::{EtcdCluster, Ledger};
 use crate::domain::MemberId;
-use crate::membership::{LedgerRecord, MemberViews};
+use crate::machine::member::MemberFault;
+use crate::membership::{LedgerRecord, MemberView, MemberViews};
 use crate::objects::ledger as read;
 use crate::objects::marks::Mark;
+
+/// Why members do not start, by their names.
+pub type Faults = BTreeMap<String, MemberFault>;
 
 /// Everything that the plan is based on.
 #[derive(Debug)]
@@ -33,6 +37,9 @@ pub struct Observed {
     pub machines: BTreeMap<String, bool>,
     /// The peers that each answering member is connected to. Only asked for while another member is silent.
     pub sees: BTreeMap<MemberId, BTreeSet<MemberId>>,
+    pub faults: Faults,
+    /// The quota of each answering member in bytes, by its name.
+    pub quotas: BTreeMap<String, i64>,
     /// Who refers to the cluster, and what etcd grants them. `None` for a stacked cluster, and before the founding.
     pub keyspaces: Option<KeyspaceFacts>,
     /// What people and providers say about machines.
@@ -50,6 +57,25 @@ pub struct Observed {
 }
 
 impl Observed {
+    /// Why a silent member does not start and what follows, for people.
+    pub fn fault(&self, view: &MemberView) -> Option<&'static str> {
+        Some(
+            match self
+                .faults
+                .get(&view.name)
+                .filter(|_| view.answer.is_err())?
+            {
+                MemberFault::Damaged => {
+                    "etcd cannot start, because its data is damaged; the member counts as lost after nodeLoss.timeout"
+                }
+                MemberFault::DamagedAgain => {
+                    "etcd's data is damaged again, so the member is not replaced again; check the disk, then reset or reimage the machine"
+                }
+                MemberFault::DiskFull => "etcd is down, and its disk is full; free space there",
+            },
+        )
+    }
+
     /// A hint for people about the machine of a silent member.
     pub fn hint(&self, machine: &str) -> &'static str {
         match self.machines.get(machine) {

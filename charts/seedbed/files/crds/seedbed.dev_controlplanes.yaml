@@ -956,7 +956,7 @@ spec:
                         - null
                         type: string
                       timeout:
-                        description: "How long a member must be unreachable before it counts as lost, a Go duration of 1m to 24h. Default\n5m."
+                        description: "How long a member must be unreachable, or unable to start on its data, before it counts as lost. A Go duration of 1m\nto 24h. Default 5m."
                         maxLength: 32
                         minLength: 1
                         type: string

@@ -197,7 +197,8 @@ fn sample(
             (false, _) => None,
         };
         if quorate {
-            loss::time(listed, round, watched, entry);
+            let is_damaged = history.damaged.contains(&listed.name);
+            loss::time(listed, round, watched, is_damaged, entry);
         } else {
             forget_loss(entry);
         }

@@ -111,7 +111,7 @@ pub enum Loss {
         /// Why it may not be removed yet: only one voter per hour is removed for its silence.
         too_soon: Option<String>,
     },
-    /// etcd reports its data as corrupt.
+    /// etcd reports its data as corrupt: by an alarm, or by refusing to start on it for `nodeLoss.timeout`.
     Corrupt,
 }
 

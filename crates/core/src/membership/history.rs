@@ -1,6 +1,6 @@
 //! The observations of earlier rounds. The caller keeps them in memory, so a restart loses them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -33,6 +33,8 @@ pub struct History {
     pub(super) lost_revision: Option<i64>,
     pub(super) members: BTreeMap<MemberId, MemberHistory>,
     pub(super) machines: BTreeMap<String, MachineHistory>,
+    /// Names of the members that cannot start on their own data, according to their agents.
+    pub(super) damaged: BTreeSet<String>,
     /// The last window seen open for each machine: its request, and when it opened.
     pub(super) windows: BTreeMap<String, (String, Timestamp)>,
 }
@@ -53,7 +55,7 @@ pub(super) struct MemberHistory {
     pub good_since: Option<Timestamp>,
     /// How long it was observed silent while a quorum answered.
     pub silent_for: Option<Duration>,
-    /// How long both it and its machine were observed silent while a quorum answered.
+    /// How long it was observed silent, with a silent machine or damaged data, while a quorum answered.
     pub dark_for: Option<Duration>,
     /// When that silence began, for people. `dark_for` leaves out unobserved time.
     pub dark_since: Option<Timestamp>,
@@ -72,6 +74,12 @@ pub(super) struct MachineHistory {
 }
 
 impl History {
+    /// Sets the names of the members whose agents report damaged data, for the next round.
+    #[doc(hidden)]
+    pub fn set_damaged(&mut self, members: impl IntoIterator<Item = String>) {
+        self.damaged = members.into_iter().collect();
+    }
+
     /// Start of the current series of rounds without a gap.
     pub fn watching_since(&self) -> Option<Timestamp> {
         self.watching_since

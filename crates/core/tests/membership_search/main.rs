@@ -33,7 +33,7 @@ use members::Members;
 use operator::{Bug, Mode};
 use search::Found;
 use seedbed::membership::Invariant;
-use state::State;
+use state::{Disk, State, View};
 
 /// A model to search: its initial state, and how many faults, spec changes and delayed calls may happen.
 #[derive(Clone, Copy)]
@@ -49,6 +49,8 @@ struct Scenario {
     delays: u8,
     /// Number of voters to restart, each in a window. The first one leads.
     restarts: u8,
+    /// Number of voters whose data is damaged, counted from the last.
+    damaged: u8,
 }
 
 impl Scenario {
@@ -61,6 +63,10 @@ impl Scenario {
         };
         for machine in 0..self.restarts {
             state.at(machine).asks = true;
+        }
+        for machine in self.voters - self.damaged..self.voters {
+            let row = state.at(machine);
+            (row.disk, row.view) = (Disk::Damaged, View::Down);
         }
         state
     }
@@ -81,6 +87,7 @@ const fn world(
         specs,
         delays,
         restarts: 0,
+        damaged: 0,
     }
 }
 
@@ -233,6 +240,31 @@ fn every_planted_bug_is_caught() {
     };
     let missed: Vec<_> = planted.into_iter().filter(is_missed).collect();
     assert!(missed.is_empty(), "not caught: {missed:?}");
+}
+
+/// Voters with damaged data are replaced whatever else fails meanwhile, and no others that are down.
+#[test]
+fn only_damaged_members_are_replaced() {
+    let worlds = [
+        (1, world("3 voters, 1 damaged", (3, 0, 3), (2, 0, 0))),
+        (
+            1,
+            world("3 voters, 1 damaged, 1 spare", (3, 1, 3), (1, 0, 1)),
+        ),
+        (2, world("5 voters, 2 damaged", (5, 0, 5), (1, 0, 0))),
+    ];
+    let worlds = worlds.map(|(damaged, scenario)| Scenario {
+        damaged,
+        ..scenario
+    });
+    for scenario in &worlds {
+        let found = search(scenario, Mode::Real, None);
+        tell(scenario, &found);
+        assert!(found.bad.is_none(), "{}", scenario.name);
+    }
+    for bug in [Bug::AnyFailedStart, Bug::DamageIgnored] {
+        assert!(is_caught(bug, Mode::Real, &worlds), "{bug:?}");
+    }
 }
 
 /// The same for bugs about restarts of machines.

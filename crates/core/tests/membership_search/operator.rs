@@ -246,6 +246,7 @@ fn observation(state: &State) -> u128 {
             (u128::from(machine.linked()), 1),
             (u128::from(machine.seen()), 1),
             (u128::from(machine.machine_answers()), 1),
+            (u128::from(machine.reports_damage()), 1),
             (u128::from(machine.generation), 1),
             (u128::from(machine.late), 1),
             (u128::from(machine.leaving), 1),

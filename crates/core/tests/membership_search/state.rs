@@ -101,6 +101,8 @@ pub enum Disk {
     /// Since a restart, the listed member's data is deleted or not mounted. The machine knows that its member has started
     /// before.
     Unmounted,
+    /// Has data of the listed member on which etcd does not start.
+    Damaged,
 }
 
 /// A voter's connection, as the other members see it. It is fresh for its first 5 s. If the voter vanishes without closing it,
@@ -196,6 +198,11 @@ impl Machine {
         view: View::Steady,
         ..Self::SPARE
     };
+
+    /// Whether its agent tells the seed that its data is damaged.
+    pub fn reports_damage(&self) -> bool {
+        self.disk == Disk::Damaged && self.machine_answers()
+    }
 
     /// Whether its etcd runs.
     pub fn runs(&self) -> bool {

@@ -257,7 +257,7 @@ pub fn late(state: &State, row: &Machine) -> bool {
         return false;
     }
     if row.kind.votes() {
-        !row.answers() && !row.machine_answers()
+        !row.answers() && (!row.machine_answers() || row.reports_damage())
     } else {
         !row.linked() || !row.answers()
     }
@@ -280,7 +280,7 @@ pub fn starts(
         Disk::Unmounted if bug == Some(Bug::NoMark) && row.kind.votes() => {
             return Some(Err(Bad::Amnesia));
         }
-        Disk::Unmounted | Disk::Current | Disk::Old => return None,
+        Disk::Unmounted | Disk::Current | Disk::Old | Disk::Damaged => return None,
     }
     // There are two lines of defence, and the planted bugs remove one at a time. The published config says that the member has
     // started, and with older user data, a member asks the others, or waits until they run.
@@ -322,7 +322,7 @@ pub fn returned(mut after: State, before: &State, machine: u8) -> Result<State, 
     let joins = after.get(machine).linked() && !before.get(machine).linked();
     let was = *before.get(machine);
     let row = after.at(machine);
-    if row.answers() || row.machine_answers() && row.kind.votes() {
+    if row.answers() || row.machine_answers() && row.kind.votes() && !row.reports_damage() {
         row.late = false;
     }
     if joins && row.kind.votes() {

@@ -15,6 +15,7 @@ use super::{Times, ledger};
 use crate::conditions::Clauses;
 use crate::crd::{Decision as Row, EtcdClusterStatus, Ledger, PendingOperation};
 use crate::domain::rfc3339;
+use crate::machine::member::MemberFault;
 use crate::membership::{
     Decision, Facts, Health, History, Invariant, Member, Operation, Outcome, ProbeRound, Progress,
     Recorded, RecordedMember, Step, evidence, lacks_replacement, plan,
@@ -73,6 +74,11 @@ pub fn membership(
     let operation = status.pending_operation.as_ref().map(operation);
     let operation = operation.transpose()?;
     let before = recorded(observed, status, ledger);
+    let damaged = observed
+        .faults
+        .iter()
+        .filter(|(_, fault)| **fault == MemberFault::Damaged);
+    history.set_damaged(damaged.map(|(member, _)| member.clone()));
     let facts = evidence(
         &ProbeRound {
             asked_at: observed.asked_at,

@@ -136,6 +136,8 @@ impl World {
                 members: members.collect(),
             },
             machines: answering.collect(),
+            faults: BTreeMap::new(),
+            quotas: BTreeMap::new(),
             sees: up
                 .iter()
                 .filter(|_| !self.silent.is_empty())

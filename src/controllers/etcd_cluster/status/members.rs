@@ -26,7 +26,10 @@ pub fn rows(
 ) -> Vec<MemberStatus> {
     let views = &observed.views;
     let row = |view: &MemberView| {
-        let fresh = row(view, views, membership, now);
+        let mut fresh = row(view, views, membership, now);
+        fresh.message = observed.fault(view).map(str::to_owned).or(fresh.message);
+        let sizes = fresh.db_size_bytes.zip(observed.quotas.get(&view.name));
+        fresh.quota_used_percent = sizes.and_then(|(size, quota)| quota_used_percent(size, *quota));
         let before = stored
             .members
             .iter()
@@ -37,6 +40,12 @@ pub fn rows(
         }
     };
     views.members.iter().map(row).collect()
+}
+
+/// `None` below 80 percent, from where a defragmentation is due.
+fn quota_used_percent(size: i64, quota: i64) -> Option<i32> {
+    let percent = size.saturating_mul(20).checked_div(quota)?.clamp(0, 20) * 5;
+    percent.try_into().ok().filter(|percent| *percent >= 80)
 }
 
 fn differs(before: &MemberStatus, fresh: &MemberStatus) -> bool {

@@ -87,7 +87,9 @@ pub fn progress(observed: &Observed, plan: &Plan) -> (Reason, String) {
     }
     let views = &observed.views;
     for view in &views.members {
-        if let MemberHealth::Unhealthy(why) = health(view, views) {
+        if let Some(fault) = observed.fault(view) {
+            text += &format!("; {}: {fault}", view.machine);
+        } else if let MemberHealth::Unhealthy(why) = health(view, views) {
             // Nothing needs repair on a machine that is joining, or whose member was just removed.
             let hint = match ledger::slot(&plan.ledger, &view.machine) {
                 Some(slot) if slot.started => observed.hint(&view.machine),

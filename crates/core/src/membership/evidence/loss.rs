@@ -22,6 +22,7 @@ pub(super) fn time(
     listed: &Listed<'_>,
     round: &ProbeRound<'_>,
     watched: Duration,
+    is_damaged: bool,
     history: &mut MemberHistory,
 ) {
     let silent = listed.view.is_some_and(|view| view.answer.is_err());
@@ -30,7 +31,7 @@ pub(super) fn time(
         .as_ref()
         .and_then(|name| round.machines.get(name));
     history.silent_for = silent.then(|| longer(history.silent_for, watched));
-    if silent && machine_answers == Some(&false) {
+    if silent && (is_damaged || machine_answers == Some(&false)) {
         let slot = slot_of(round, listed.machine.as_ref());
         let written = slot.and_then(|slot| Some((slot.silent_since?, slot.silent_for?)));
         match (history.dark_for, written) {
@@ -94,7 +95,8 @@ pub(super) fn loss(
             return loss;
         }
     }
-    if corrupt {
+    let is_damaged = history.damaged.contains(&listed.name);
+    if corrupt || (is_damaged && silent && seen.dark_for >= Some(round.loss_timeout)) {
         return Some(Loss::Corrupt);
     }
     silence(listed, views, round, history)

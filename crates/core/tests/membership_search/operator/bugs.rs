@@ -39,6 +39,10 @@ pub enum Bug {
     TrustsErrors,
     /// A member that the seed cannot reach counts as lost.
     SeedPathOnly,
+    /// A voter that is down on a running machine counts as damaged, whatever its agent says.
+    AnyFailedStart,
+    /// A voter whose machine answers never counts as lost.
+    DamageIgnored,
     /// A lost voter's replacement is added before the lost voter is removed.
     AddFirst,
     /// The leader's machine gets a window like any other, without moving leadership first.
@@ -180,6 +184,14 @@ impl Operator {
                         member.health = Health::Healthy;
                         member.progress = Progress::CaughtUp;
                         member.loss = None;
+                    }
+                }
+            }
+            Some(bug @ (Bug::AnyFailedStart | Bug::DamageIgnored)) => {
+                for member in members.iter_mut().filter(|member| member.votes()) {
+                    let row = state.get(op_of(member.id).0);
+                    if row.machine_answers() && !row.answers() {
+                        member.loss = (bug == Bug::AnyFailedStart).then_some(Loss::Corrupt);
                     }
                 }
             }

@@ -131,6 +131,12 @@ pub fn facts(state: &State) -> Facts {
         &[0, 15, 35]
     };
     let mut history = History::default();
+    let damaged = state.all().filter(|(_, row)| row.reports_damage());
+    history.set_damaged(
+        damaged.map(|(machine, row)| {
+            member_name(&machine_name(machine), 1 + u64::from(row.generation))
+        }),
+    );
     let mut facts = Facts::default();
     for second in seconds {
         let now = start + Duration::from_secs(*second as u64);

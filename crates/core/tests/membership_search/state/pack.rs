@@ -9,8 +9,7 @@ impl Machine {
     pub fn pack(&self) -> u128 {
         let bits = [
             (self.kind as u128, 4),
-            (self.power as u128, 2),
-            (self.disk as u128, 2),
+            (self.disk as u128 * 3 + self.power as u128, 4),
             (self.view as u128, 2),
             (u128::from(self.generation), 1),
             (u128::from(self.cut_from_seed), 1),
@@ -38,8 +37,15 @@ impl Machine {
         let cut_from_seed = take(1) == 1;
         let generation = take(1) == 1;
         let view = [View::Down, View::Fresh, View::Steady][usize::from(take(2))];
-        let disk = [Disk::Empty, Disk::Current, Disk::Old, Disk::Unmounted][usize::from(take(2))];
-        let power = [Power::Up, Power::Down, Power::Lost][usize::from(take(2))];
+        let both = usize::from(take(4));
+        let disk = [
+            Disk::Empty,
+            Disk::Current,
+            Disk::Old,
+            Disk::Unmounted,
+            Disk::Damaged,
+        ][both / 3];
+        let power = [Power::Up, Power::Down, Power::Lost][both % 3];
         let kind = Kind::ALL[usize::from(take(4))];
         Self {
             kind,

@@ -85,7 +85,7 @@ pub fn applied(mut state: State, op: Op) -> State {
             } else if row.late {
                 row.attempts = row.attempts.max(2);
             }
-            if matches!(row.disk, Disk::Current | Disk::Unmounted) {
+            if matches!(row.disk, Disk::Current | Disk::Unmounted | Disk::Damaged) {
                 row.disk = Disk::Old;
             }
             row.kind = Kind::None;

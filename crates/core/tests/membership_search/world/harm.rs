@@ -1,6 +1,6 @@
 //! What must never happen, and the checks for it.
 
-use super::super::state::{Kind, Machine, Op, State};
+use super::super::state::{Disk, Kind, Machine, Op, State};
 use super::etcd::applied;
 
 /// What must never happen.
@@ -12,6 +12,8 @@ pub enum Bad {
     ToleranceLost,
     /// A voter started with its old ID on an empty disk: acknowledged writes may be lost.
     Amnesia,
+    /// A voter was removed unasked, although its machine answers and its data may be sound.
+    DataGivenUp,
     /// A running leader was removed.
     LeaderRemoved,
     /// A change was made before etcd's own health check reflected our last one.
@@ -90,6 +92,10 @@ fn removal(state: &State, machine: u8) -> Result<(), Bad> {
     let row = state.get(machine);
     if row.kind.votes() && state.leader == Some(machine) && row.answers() {
         return Err(Bad::LeaderRemoved);
+    }
+    let is_asked = row.leaving || state.given_up == Some(machine);
+    if row.kind.votes() && row.disk == Disk::Unmounted && row.machine_answers() && !is_asked {
+        return Err(Bad::DataGivenUp);
     }
     let replaces = state.all().any(|(_, row)| row.kind.votes() && row.leaving);
     let wanted = state.voters() < usize::from(state.size) || replaces;
