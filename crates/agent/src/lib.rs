@@ -50,6 +50,7 @@ cfg_select! {
         mod journal;
         mod last_line;
         mod member;
+        mod node;
         mod on_host;
         mod pause;
         mod program;

@@ -28,10 +28,11 @@ use crate::clock::Clock;
 use crate::machine::backups::ROUTE as BACKUPS;
 use crate::machine::host::{HostChange, HostReport};
 use crate::machine::member::ROUTE as MEMBER;
+use crate::machine::node::ROUTE as NODE;
 use crate::machine::restore::ROUTE as RESTORE;
 use crate::machine::{AGENT_FOLDER, AGENT_STATE_FOLDER, Change, MIN_FREE_SPACE, MachineReport};
 use crate::report::TooManyFiles;
-use crate::{changes, disk, gates, host, listen, member, pause, reach, reboot, rejoin, report, restart, restore, runtime, tls, update};
+use crate::{changes, disk, gates, host, listen, member, node, pause, reach, reboot, rejoin, report, restart, restore, runtime, tls, update};
 
 /// Pause before a change that the file system has stopped is tried again.
 pub(crate) const RETRY: Duration = Duration::from_secs(10);
@@ -247,6 +248,7 @@ pub fn routes(agent: Arc<Agent>) -> Router {
         .route("/v1/confirmations", post(post_confirmation))
         .route("/v1/rejoin", post(post_rejoin))
         .route(MEMBER, get(get_member))
+        .route(NODE, post(post_node))
         .route(RESTORE, get(get_restore).post(post_restore))
         .route(
             &format!("{RESTORE}/{{restore}}/{{offset}}"),
@@ -380,6 +382,10 @@ async fn post_confirmation(State(agent): State<Arc<Agent>>, body: Bytes) -> Resp
         changes::confirm(settings, told)
     })
     .await
+}
+
+async fn post_node(State(agent): State<Arc<Agent>>, body: Bytes) -> Response {
+    take(agent, move |settings, _| node::register(settings, &body)).await
 }
 
 async fn get_member(State(agent): State<Arc<Agent>>) -> Result<String, (StatusCode, String)> {

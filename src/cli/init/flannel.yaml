@@ -48,7 +48,7 @@ spec:
             range=${gateway%"$last"}$((last - 1))/${FLANNEL_SUBNET#*/}
             cat >/etc/cni/net.d/.new <<END
           {"cniVersion": "1.0.0", "name": "pods", "plugins": [
-            {"type": "bridge", "isGateway": true, "hairpinMode": true, "mtu": $FLANNEL_MTU,
+            {"type": "bridge", "isGateway": true, "forceAddress": true, "hairpinMode": true, "mtu": $FLANNEL_MTU,
              "ipam": {"type": "host-local", "ranges": [[{"subnet": "$range"}]], "routes": [{"dst": "EVERYWHERE"}]}},
             {"type": "portmap", "capabilities": {"portMappings": true}}]}
           END

@@ -18,7 +18,7 @@ use super::plan::upgrade::of_running_release;
 use super::progress::Next;
 use super::publish::ControlPlaneSecrets;
 use super::published::Published;
-use super::{act, etcd, images, next_release, probe};
+use super::{act, etcd, images, missing_nodes, next_release, probe};
 use crate::controllers::error::{Error, Stop};
 use crate::controllers::fair_limit::Permit;
 use crate::controllers::machines::Source;
@@ -125,6 +125,12 @@ pub async fn roll_out(
     let Some(marks) = act::marks(object, context).await? else {
         return Ok(None);
     };
+    let missing = missing_nodes::due(published, live, &group, &marks);
+    for (machine, done) in driver.take(&group, &missing, &source, permit).await? {
+        if let Err(why) = done {
+            tracing::warn!(machine = machine.as_str(), why, "cannot bring a Node back");
+        }
+    }
     let times = (context.clock.now(), context.clock.steady());
     let policy = policy(
         object,

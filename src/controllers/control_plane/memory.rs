@@ -53,6 +53,8 @@ pub struct Memory {
     pub dns_evictions: Expiring<u32>,
     /// Set when a new endpoint has first failed its trial.
     pub unreachable: Expiring<()>,
+    /// When to have each machine register that lacks its Node.
+    pub missing_nodes: Expiring<BTreeMap<NodeName, Duration>>,
     /// The step of the service-account key, since all machines were first seen to have it.
     pub switched: Expiring<i32>,
     /// For this step of the encryption key, and the edit that follows.

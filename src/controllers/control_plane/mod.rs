@@ -16,6 +16,7 @@ mod live;
 mod machine_rows;
 mod machines;
 pub(crate) mod memory;
+mod missing_nodes;
 mod next_release;
 mod observe;
 mod old_disks;

@@ -213,7 +213,10 @@ async fn bring_in_place(
         let desired = || workload::desired_objects_signed_by(control_plane, &trust.ca_pem, signing);
         let objects = match context.load.compute(object, desired).await {
             Ok(objects) => [objects, workload::node_label_policy().into()].concat(),
-            Err(error) => return live.problems.push(error.to_string()),
+            Err(error) => {
+                live.nodes_unread = true;
+                return live.problems.push(error.to_string());
+            }
         };
         let hash = fingerprint(&objects);
         objects_in_place = bring_objects(object, &objects, &hash, client, context, live).await;

@@ -16,7 +16,7 @@ use crate::controllers::own_certificates::OWN_RENEWAL;
 use crate::domain::{AgentServer, HostPort, NodeName, untrusted};
 use crate::kube_ext::call::{CallError, within};
 use crate::machine::host::HostReport;
-use crate::machine::{Account, MachineReport, Wanted, keys};
+use crate::machine::{Account, MachineReport, Wanted, keys, node};
 use crate::pki::inventory::{OperatorIdentity, agent_name};
 use crate::pki::{Authority, KeyPair};
 use crate::rollout::group::{GroupMachine, MachineGroup, Role};
@@ -118,6 +118,7 @@ impl AgentTrust {
             Message::Change(change) => ("/v1/changes", serde_json::to_vec(change)),
             Message::OnHost(change) => ("/v1/host-changes", serde_json::to_vec(change)),
             Message::Rejoin(change) => ("/v1/rejoin", serde_json::to_vec(change)),
+            Message::Register(name) => (node::ROUTE, Ok(name.clone().into_bytes())),
             Message::Confirm(told) => ("/v1/confirmations", serde_json::to_vec(told)),
         };
         let request = http::Request::post(path).body(body.map_err(|error| error.to_string())?);

@@ -13,6 +13,8 @@ pub enum Message {
     /// The files of the etcd member that waits for its machine.
     Rejoin(Change),
     Confirm(Confirmation),
+    /// The name of its machine, whose Node is gone.
+    Register(String),
 }
 
 /// What to tell people about a message.
@@ -20,6 +22,11 @@ pub fn events(message: &Message) -> Vec<EventSpec> {
     let (change, replaced) = match message {
         Message::Change(change) => (change, replaced(change)),
         Message::OnHost(change) => (&change.change, on_host(change)),
+        Message::Register(name) => {
+            let note =
+                format!("{name} has no Node, so its agent restarts the kubelet and its pods");
+            return vec![EventReason::NodeMissing.event(note)];
+        }
         // The EtcdCluster tells how the member fares.
         Message::Rejoin(_) | Message::Confirm(_) => return Vec::new(),
     };

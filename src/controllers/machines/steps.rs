@@ -41,6 +41,8 @@ pub enum Step {
     Confirm,
     /// Send the files of the etcd member that waits for it, although it still has the data of a removed one.
     Rejoin,
+    /// Have its kubelet register a new Node.
+    Register,
 }
 
 /// A step, and the machine that it is for.
@@ -205,6 +207,7 @@ async fn prepare(
             return Ok(Some(Message::Change(Change::pause(name, change.clone()))));
         }
         Step::Confirm => return Ok(confirmation(machine).map(Message::Confirm)),
+        Step::Register => return Ok(Some(Message::Register(name.to_owned()))),
         Step::Reload => (only(&account.lacking), None),
         Step::Rejoin => (only(&of_member), None),
         Step::RestartPods { change } => (first, Some(change)),

@@ -115,6 +115,8 @@ events! {
     KeysRotated = Normal "Rotating" on "ControlPlane"
     /// All pods of CoreDNS ran on one Node. The operator has evicted one, so that DNS outlives that machine.
     DnsSpread = Normal "Restoring" on "ControlPlane"
+    /// A machine that serves has no Node. Its agent restarts the kubelet, which registers a new one.
+    NodeMissing = Warning "Restoring" on "ControlPlane"
 }
 
 /// Types of conditions that get an event when they flip.

@@ -30,6 +30,8 @@ mod kubelet;
 #[doc(hidden)]
 pub mod member;
 #[doc(hidden)]
+pub mod node;
+#[doc(hidden)]
 pub mod notes;
 mod overwrites;
 mod pod;
