@@ -146,6 +146,7 @@ fn a_kubelet_waits_for_the_disk_of_etcd_and_reports_the_address_in_its_certifica
         let after = "[Unit]\nAfter=var.mount var-lib.mount var-lib-etcd.mount\n";
         assert!(text.starts_with(after), "{text}");
         assert_eq!(text.contains(" --node-ip=198.18.0.11\""), has_node_ip);
+        assert!(text.contains(" --hostname-override=cp-1"), "{text}");
         // Otherwise machines that booted without the drop-in would be outdated.
         for file in &contents.machine.files {
             let content = String::from_utf8_lossy(&file.content);

@@ -9,20 +9,27 @@ use crate::machine::KUBELET_CONFIG;
 /// systemd reads it right after `10-kubeadm.conf`, and before most drop-ins of users.
 pub(super) const PATH: &str = "/etc/systemd/system/kubelet.service.d/10-seedbed-first-boot.conf";
 
-/// The drop-in for a machine with etcd's data in `data_dir`, whose kubelet reports `node_ip` by default. `None`: it would be
-/// empty.
-pub(super) fn text(data_dir: Option<&str>, node_ip: Option<IpAddr>) -> Option<String> {
+/// The drop-in for a machine with etcd's data in `data_dir`, whose kubelet reports `node_ip` by default, and keeps `node_name`
+/// if the hostname changes. `None`: it would be empty.
+pub(super) fn text(
+    data_dir: Option<&str>,
+    node_ip: Option<IpAddr>,
+    node_name: Option<&str>,
+) -> Option<String> {
     let mut text = String::new();
     if let Some(data_dir) = data_dir {
         // A disk with `nofail` may be mounted after the kubelet has started, when the guard has already hidden etcd. The mount
         // is not required: without its disk, a machine still runs its API server and its agent.
         let _ = writeln!(text, "[Unit]\nAfter={}", mount_units(data_dir).join(" "));
     }
-    if let Some(address) = node_ip {
+    let mut flags = String::new();
+    flags.extend(node_name.map(|name| format!(" --hostname-override={name}")));
+    flags.extend(node_ip.map(|address| format!(" --node-ip={address}")));
+    if !flags.is_empty() {
         // This variable comes before all arguments of the user, and the last `--node-ip` wins.
         let _ = writeln!(
             text,
-            "[Service]\nEnvironment=\"KUBELET_CONFIG_ARGS=--config={KUBELET_CONFIG} --node-ip={address}\""
+            "[Service]\nEnvironment=\"KUBELET_CONFIG_ARGS=--config={KUBELET_CONFIG}{flags}\""
         );
     }
     Some(text).filter(|text| !text.is_empty())

@@ -29,7 +29,11 @@ pub fn machine_contents(
         owner: etcd_owner(control_plane.profile).to_owned(),
         ..folder
     }));
-    let drop_in = boot_drop_in::text(data_dir.as_deref(), node_ip(control_plane, machine));
+    let drop_in = boot_drop_in::text(
+        data_dir.as_deref(),
+        node_ip(control_plane, machine),
+        Some(machine.name.as_str()),
+    );
     let additions = Additions {
         format: control_plane.user_data_format,
         // The name of its Node, unless the kubelet is told that name.

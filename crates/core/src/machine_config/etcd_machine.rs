@@ -39,7 +39,7 @@ pub fn etcd_machine_contents(
         ..Additions::default()
     };
     Ok(Contents {
-        boot_drop_in: boot_drop_in::text(Some(data_dir), None),
+        boot_drop_in: boot_drop_in::text(Some(data_dir), None, None),
         ..Contents::new(files, additions)?
     })
 }

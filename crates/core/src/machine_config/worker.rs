@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::compose::PRIVATE_DIRECTORIES;
-use super::{Additions, Contents, MachineConfigError};
+use super::{Additions, Contents, MachineConfigError, boot_drop_in};
 use crate::domain::{HostPort, NodePool, Worker};
 use crate::machine::{AGENT_FOLDER, BOOTSTRAP_KUBECONFIG, Folder, NodeFile};
 use crate::manifests::{AgentCredentials, worker_files};
@@ -48,5 +48,8 @@ pub fn worker_contents(
     };
     let lasting: Vec<NodeFile> = files.iter().filter(is_lasting).cloned().collect();
     let settled = contents(lasting, None)?.machine.revision;
-    contents(files, Some(settled))
+    Ok(Contents {
+        boot_drop_in: boot_drop_in::text(None, None, name),
+        ..contents(files, Some(settled))?
+    })
 }
