@@ -18,8 +18,8 @@ use crate::ops::up::{self, Request};
 /// FILE has one ControlPlane with its NodePools, Secrets and ConfigMaps, as `seedbed init` prints them. Needs no seed, and no registry
 /// for Seedbed: the machines make its image from this binary.
 ///
-/// You can interrupt it, and run it again at any time. It then applies FILE, sets up new machines, and gives the cluster this
-/// build of Seedbed, unless the cluster has a newer one or Helm has taken the installation over.
+/// You can interrupt it, and run it again at any time. It then repairs what machines have lost, applies FILE, sets up new machines,
+/// and gives the cluster this build of Seedbed, unless the cluster has a newer one or Helm has taken the installation over.
 #[derive(Args)]
 pub(super) struct Up {
     #[command(flatten)]

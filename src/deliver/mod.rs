@@ -2,13 +2,14 @@
 //!
 //! `facts` asks a machine without changing it, `checks` judges the answers, and `run` has systemd run the script of its machine
 //! config. `probe` tries the ways between machines, and to the internet. `program` is the binary from which a machine makes Seedbed's image. `trouble` finds out why Kubernetes does
-//! not come up. What runs on machines is in the `.sh` files.
+//! not come up, and `repair` restores what a machine has lost. What runs on machines is in the `.sh` files.
 
 mod checks;
 pub mod facts;
 mod openssh;
 mod probe;
 mod program;
+pub(crate) mod repair;
 mod run;
 mod ssh;
 pub(crate) mod trouble;
@@ -30,11 +31,15 @@ pub(crate) use self::program::{Program, REPOSITORY, VERSION};
 pub use self::ssh::{Script, SshError, Transport};
 pub(crate) use self::ssh::{Session, Ssh};
 use crate::domain::show;
+use crate::machine::node::REGISTER;
 use crate::machine_config::script::{Identity, Needs, PROGRESS};
 use crate::reporter::{Progress, say};
 
 /// Machines that are asked or set up at the same time. Each takes a process, and the bandwidth of an upload.
 const AT_ONCE: usize = 32;
+
+/// Runs its input as a script.
+const RUN_INPUT: &str = r#"s=$(cat) && eval "$s""#;
 
 const NOT_READY: &str = "has its files, but its Node is not Ready; see journalctl -u kubelet there. If it has lost its credentials, \
                          delete the Node, and run this again";
@@ -87,6 +92,7 @@ pub(crate) enum NodeState {
 }
 
 /// A machine, and the script that sets it up.
+#[derive(Clone)]
 pub(crate) struct Target {
     pub host: Host,
     /// Name and namespace of its object as arguments, if the cluster takes it for a machine that has joined.
@@ -273,9 +279,7 @@ impl<'a> Delivery<'a> {
                 let _ = run::send(session, &progress, program).await;
             }
             progress.show("installing its programs");
-            let _ = session
-                .run(r#"s=$(cat) && eval "$s""#, &[], script.as_bytes())
-                .await;
+            let _ = session.run(RUN_INPUT, &[], script.as_bytes()).await;
         };
         stream::iter(&self.machines)
             .for_each_concurrent(AT_ONCE, prepare)
@@ -313,6 +317,11 @@ impl<'a> Delivery<'a> {
         let lacks = target.own_image().is_some_and(|it| !facts.has("image", it));
         let program = self.program.as_ref().filter(|_| lacks);
         if stage == Stage::Done && target.node == NodeState::Missing {
+            // Without a network plugin's settings, it has never had pods with addresses.
+            if !old.is_empty() {
+                let registered = session.run(REGISTER, &[], &[]).await;
+                registered.map_err(|error| format!("{name}: {error}"))?;
+            }
             return run::run(session, name, &target.script, program, "rejoin").await;
         } else if stage != Stage::Done || !is_complete(target, facts) {
             run::run(

@@ -18,7 +18,7 @@ use crate::crd::AddonPolicy;
 use crate::deliver::trouble::Cause;
 use crate::deliver::{Host, Ssh};
 use crate::domain::{ControlPlane, HostPort};
-use crate::workload::{AddonClient, Readiness, readyz};
+use crate::workload::{AddonClient, ClientError, Readiness, readyz};
 
 /// How long to wait while nothing changes. Machines may pull images meanwhile.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(10 * 60);
@@ -29,6 +29,7 @@ pub(crate) struct Cluster<'a> {
     pub control_plane: &'a ControlPlane,
     ssh: &'a Ssh,
     hosts: &'a [Host],
+    access: Access,
     clients: Vec<Client>,
 }
 
@@ -52,8 +53,6 @@ impl<'a> Cluster<'a> {
         ssh: &'a Ssh,
         hosts: &'a [Host],
     ) -> Result<Self, Box<dyn Error>> {
-        let connect =
-            |server: &HostPort| ssh.client(server, "kubernetes", &access.ca_pem, &access.identity);
         let machines = || control_plane.machines.iter().chain(&control_plane.spares);
         let host_of = |name: &str| hosts.iter().find(|host| host.name == name);
         // The manifest may replace all of them.
@@ -64,13 +63,19 @@ impl<'a> Cluster<'a> {
             control_plane,
             ssh,
             hosts,
-            clients: leaving.map(|old| connect(&old)).collect::<Result<_, _>>()?,
+            access: access.clone(),
+            clients: Vec::new(),
         };
+        for old in leaving {
+            cluster.clients.push(cluster.client_at(&old)?);
+        }
         let is_known =
             |name: &str| host_of(name).is_some_and(|host| ssh.has_tried(&host.destination));
         if !machines().all(|machine| is_known(machine.name.as_str())) {
             for machine in machines() {
-                cluster.clients.push(connect(&machine.api_endpoint())?);
+                cluster
+                    .clients
+                    .push(cluster.client_at(&machine.api_endpoint())?);
             }
             if cluster.ready().await.is_ok() {
                 return Ok(cluster);
@@ -82,13 +87,25 @@ impl<'a> Cluster<'a> {
             let host = host_of(machine.name.as_str());
             if let Some(session) = host.and_then(|host| ssh.connected(&host.destination)) {
                 // sshd may forbid tunnels.
-                cluster.clients.push(connect(&machine.api_endpoint())?);
                 cluster
                     .clients
-                    .push(connect(&session.tunnel(&machine.api_endpoint()).await?)?);
+                    .push(cluster.client_at(&machine.api_endpoint())?);
+                cluster
+                    .clients
+                    .push(cluster.client_at(&session.tunnel(&machine.api_endpoint()).await?)?);
             }
         }
         Ok(cluster)
+    }
+
+    /// A client for whichever of its API servers is behind an address.
+    pub(super) fn client_at(&self, server: &HostPort) -> Result<Client, ClientError> {
+        self.ssh.client(
+            server,
+            "kubernetes",
+            &self.access.ca_pem,
+            &self.access.identity,
+        )
     }
 
     /// A client for an API server that is ready now.

@@ -7,12 +7,13 @@ use std::rc::Rc;
 use jiff::SignedDuration;
 use kube::{Api, Client, ResourceExt};
 
-use crate::conditions::{READY, STALLED, is_true};
+use crate::conditions::{READY, STALLED, is_stalled_outside_rollout, is_true};
 use crate::crd::{ControlPlane, MachineConfig, MachineConfigFormat, NodePool};
 use crate::deliver::{Delivery, Options, Target};
 use crate::ops::cluster::Cluster;
 use crate::ops::inventory::Inventory;
 use crate::ops::manifest::Manifest;
+use crate::ops::proof::Proof;
 use crate::ops::site::Site;
 use crate::ops::wait::{Wait, of_status};
 use crate::runtime::clock::Clock;
@@ -28,17 +29,18 @@ pub(crate) async fn complete(
     done: BTreeSet<String>,
     options: &Options,
 ) -> Result<(), Box<dyn Error>> {
+    let proof = Proof::new(site, cluster);
     set_up(
         site,
         cluster,
         done,
-        async |client| is_complete(client, site).await,
+        async |client| Box::pin(is_complete(client, site, &proof)).await,
         options,
     )
     .await
 }
 
-/// Sets up machines until the cluster `is_complete`. etcd takes one new member at a time, so there may be many rounds. Workers that
+/// Sets up machines until the cluster `is_complete`. etcd takes one new member at a time, so there may be many rounds. Machines that
 /// SSH does not reach are left out.
 pub(crate) async fn set_up(
     site: &Site,
@@ -127,15 +129,37 @@ pub(crate) async fn awaited(
     Ok(targets)
 }
 
-async fn is_complete(client: Client, site: &Site) -> Result<(), Wait> {
+/// Waits until the control plane is ready, or lacks only dead servers. Those are left out.
+fn servers_are_done(site: &Site, object: &ControlPlane, has_network: bool) -> Result<(), Wait> {
+    of_status(object, |status| {
+        let are_ready = !has_network || status.ready_replicas == status.replicas;
+        if is_true(&status.conditions, READY) && are_ready {
+            return Some(());
+        }
+        let dead = || {
+            site.servers()
+                .iter()
+                .filter(|host| site.is_dead(host, object))
+        };
+        let serving = status.machines.iter().filter(|row| row.spare != Some(true));
+        let mut others = serving.filter(|row| dead().all(|host| host.name != row.name));
+        let is_short = i32::try_from(others.clone().count())
+            .is_ok_and(|count| (1..object.spec.replicas).contains(&count));
+        let are_done = is_short
+            && dead().next().is_some()
+            && others.all(|row| row.api_server_ready == Some(true))
+            && !is_stalled_outside_rollout(&status.conditions);
+        are_done.then(|| dead().for_each(|host| site.leave_out(host)))
+    })
+}
+
+async fn is_complete(client: Client, site: &Site, proof: &Proof<'_>) -> Result<(), Wait> {
     let (object, pools) = stored(&client, &site.manifest).await?;
     // Without an addon, nothing in the manifest would make Nodes Ready.
     let has_network = object.spec.addons.iter().flatten().next().is_some();
-    of_status(&object, |status| {
-        let are_ready = !has_network || status.ready_replicas == status.replicas;
-        (is_true(&status.conditions, READY) && are_ready).then_some(())
-    })?;
-    for pool in pools {
+    proof.operator_leads(&client, &object).await?;
+    servers_are_done(site, &object, has_network)?;
+    for pool in &pools {
         let status = pool.status.clone().unwrap_or_default();
         let lagging = status.machines.iter().filter(|row| {
             row.joined != Some(true) || (has_network && row.node_ready != Some(true))
@@ -163,11 +187,15 @@ async fn is_complete(client: Client, site: &Site) -> Result<(), Wait> {
                 false => Wait::Because(text),
             });
         }
+        lagging
+            .iter()
+            .filter(|host| site.is_away(host))
+            .for_each(|host| site.leave_out(host));
     }
-    match has_network && object.spec.core_dns.as_ref().and_then(|dns| dns.disabled) != Some(true) {
-        true => dns_is_ready(&client, &object).await,
-        false => Ok(()),
+    if has_network && object.spec.core_dns.as_ref().and_then(|dns| dns.disabled) != Some(true) {
+        dns_is_ready(&client, &object).await?;
     }
+    proof.serves(&client, &object, &pools, has_network).await
 }
 
 /// CoreDNS gets ready only once the network plugin and kube-proxy work, so this also tests those.

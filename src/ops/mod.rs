@@ -26,6 +26,7 @@ pub(crate) mod network;
 pub(crate) mod objects;
 pub(crate) mod operator;
 pub(crate) mod pki_folder;
+mod proof;
 pub(crate) mod protection;
 pub(crate) mod rescue;
 pub(crate) mod restore;

@@ -1,6 +1,7 @@
 //! A cluster that manages itself, as its owner has it: a manifest, a state directory, an identity, and SSH.
 
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::rc::Rc;
 
@@ -34,6 +35,8 @@ pub(crate) struct Site {
     pub network: Rc<Network>,
     pub state: State,
     pub ssh: Ssh,
+    /// Names of the machines that this command had work for, and goes on without.
+    left_out: RefCell<BTreeSet<String>>,
     identity: Option<PathBuf>,
     /// Standard input can be read only once.
     identities: OnceCell<Identities>,
@@ -69,6 +72,7 @@ impl Site {
             ),
             control_plane,
             identities: OnceCell::new(),
+            left_out: RefCell::default(),
             manifest,
             hosts,
             state,
@@ -105,16 +109,32 @@ impl Site {
         self.servers().iter().cloned().chain(workers).collect()
     }
 
-    /// Whether a machine is a worker that this command has tried to reach in vain.
+    /// Whether this command has tried to reach a machine in vain.
     pub(crate) fn is_away(&self, host: &Host) -> bool {
         let at = &host.destination;
-        !self.servers().contains(host) && self.ssh.has_tried(at) && self.ssh.connected(at).is_none()
+        self.ssh.has_tried(at) && self.ssh.connected(at).is_none()
     }
 
-    /// Connects to the machines of these items, and drops the items of workers that are away.
+    /// Whether a server is away, and the cluster has lost it, too.
+    pub(crate) fn is_dead(&self, host: &Host, stored: &crd::ControlPlane) -> bool {
+        let mut rows = stored.status.iter().flat_map(|status| &status.machines);
+        self.is_away(host) && rows.any(|row| row.name == host.name && row.node_ready != Some(true))
+    }
+
+    pub(crate) fn leave_out(&self, host: &Host) {
+        self.left_out.borrow_mut().insert(host.name.clone());
+    }
+
+    pub(crate) fn is_left_out(&self, host: &Host) -> bool {
+        self.left_out.borrow().contains(&host.name)
+    }
+
+    /// Connects to the machines of these items, and leaves out those that are away.
     pub(crate) async fn keep_reachable<T>(&self, items: &mut Vec<T>, host: impl Fn(&T) -> &Host) {
         self.ssh.connect_all(items.iter().map(&host)).await;
-        items.retain(|item| !self.is_away(host(item)));
+        for item in items.extract_if(.., |item| self.is_away(host(item))) {
+            self.leave_out(host(&item));
+        }
     }
 
     pub(crate) fn identities(&self) -> Result<&Identities> {

@@ -2,11 +2,14 @@
 //!
 //! No temporary cluster is needed. `founding` renders the machines from keys in a folder, as `seedbed render` does, and hands these
 //! to the operator as the copy from which it takes back a running cluster. `preflight` checks machines before that, and
-//! `attempt` lets a founding that has failed start over. `review` compares a manifest with a cluster that runs.
+//! `attempt` lets a founding that has failed start over. `review` compares a manifest with a cluster that runs, and
+//! `repairs` and `full_etcd` mend what its operator cannot.
 
 mod attempt;
 mod founding;
+mod full_etcd;
 mod preflight;
+mod repairs;
 mod review;
 
 use std::collections::BTreeSet;
@@ -19,6 +22,7 @@ use seedbed_core::workload::addon;
 use self::attempt::Attempt;
 use self::founding::Founding;
 use self::preflight::Preflight;
+use self::repairs::Repairs;
 use super::apply::{self, Effect};
 use super::cluster::Cluster;
 use super::completion::{self, is_script};
@@ -30,9 +34,8 @@ use super::seed::Run;
 use super::site::Site;
 use super::state::KEYS;
 use super::{Result, protection, told};
-use crate::conditions::{AGENTS_CONNECTED, UP_TO_DATE, is_true};
 use crate::crd::{self, NodePool, RolloutStrategy};
-use crate::deliver::{self, Delivery, Options, Program};
+use crate::deliver::{self, Delivery, Host, Options, Program, Target};
 use crate::domain::{CaKeyPlacement, ControlPlane};
 use crate::machine_config::script::Needs;
 use crate::reporter::{confirm_if_attended, say, step};
@@ -72,7 +75,7 @@ pub(crate) async fn up(site: &Site, request: &Request<'_>) -> Result<()> {
         false => Box::pin(up.update(objects)).await?,
     }
     let mut away = String::new();
-    for host in site.hosts.iter().filter(|host| site.is_away(host)) {
+    for host in site.hosts.iter().filter(|host| site.is_left_out(host)) {
         away.extend(
             site.ssh
                 .connect(&host.destination)
@@ -83,6 +86,9 @@ pub(crate) async fn up(site: &Site, request: &Request<'_>) -> Result<()> {
     }
     match away.is_empty() {
         true => Ok(()),
+        false if site.servers().iter().any(|host| site.is_left_out(host)) => Err(format!(
+            "the other machines are done, but these were left out:{away}\nRollouts wait while a server is down. Run the same command again once they are back, or replace them in spec.machines."
+        ).into()),
         false => Err(format!("everything else is done, but these workers were left out:{away}\nRun the same command again once they are back.").into()),
     }
 }
@@ -150,21 +156,30 @@ impl Up<'_> {
     async fn update(&self, objects: Objects) -> Result<()> {
         let Self { site, request, .. } = self;
         let (access, cluster) = site.connect().await?;
+        let preflight = Preflight::new(site, objects, Some(&access.ca_pem), false)?;
+        let mut repairs = Repairs::find(site, &preflight, request.run).await;
+        step("repair the machines", repairs.services()).await?;
         let (stored, pools) = self.stored(&cluster).await?;
         let operator = self.operator.of_running(stored.as_ref());
         let installed = operator.installed(&cluster).await?;
         let review = stored
-            .map(|stored| review::review(&site.manifest, &stored, &pools))
+            .as_ref()
+            .map(|stored| review::review(&site.manifest, stored, &pools))
             .unwrap_or_default();
         self.try_manifest(&cluster, installed).await?;
-        self.check(objects, &access.ca_pem, &review.added).await?;
+        self.check(&preflight, &review.added).await?;
         for name in &review.removed {
             say(
                 name,
                 "is no longer in the manifest, so the cluster drains and removes it",
             );
         }
+        let images_and_nodes = async {
+            repairs.images(self.program, installed).await?;
+            repairs.nodes(&cluster, stored.as_ref()).await
+        };
         if request.run == Run::Dry {
+            images_and_nodes.await?;
             return self.describe(&cluster, installed).await;
         } else if !review.removed.is_empty() {
             confirm_if_attended(
@@ -178,7 +193,17 @@ impl Up<'_> {
         }
         site.state
             .add_recipients(request.recipients, &site.manifest)?;
-        step("bring the image", self.bring_image(installed, &pools)).await?;
+        step(
+            "make room in etcd",
+            Box::pin(full_etcd::make_room(site, &cluster)),
+        )
+        .await?;
+        step("restore images and Nodes", images_and_nodes).await?;
+        step(
+            "bring the image",
+            self.bring_image(installed, stored.as_ref()),
+        )
+        .await?;
         // First, because an earlier one would give clients a new endpoint without a proof.
         if installed == Installed::Outdated {
             step("define the kinds", operator.prepare(&cluster, &site.state)).await?;
@@ -266,14 +291,18 @@ impl Up<'_> {
     }
 
     /// Checks the machines with these names, which the cluster has yet to hear of.
-    async fn check(&self, objects: Objects, ca_pem: &str, added: &BTreeSet<String>) -> Result<()> {
+    async fn check(&self, preflight: &Preflight, added: &BTreeSet<String>) -> Result<()> {
         let site = self.site;
         if added.is_empty() {
             return Ok(());
         }
-        let mut targets = Preflight::new(site, objects, Some(ca_pem), false)?.targets;
-        targets.retain(|target| added.contains(&target.host.name));
-        site.ssh.connect_all(site.servers().iter()).await;
+        let targets = preflight
+            .targets
+            .iter()
+            .filter(|target| added.contains(&target.host.name));
+        let mut targets: Vec<Target> = targets.cloned().collect();
+        self.require_servers(|host| added.contains(&host.name))
+            .await?;
         site.keep_reachable(&mut targets, |target| &target.host)
             .await;
         let checked = Delivery::check(&site.ssh, &targets, self.request.options).await?;
@@ -302,23 +331,36 @@ impl Up<'_> {
         Ok(())
     }
 
-    /// Brings it to all machines that answer, or else to the workers of pools that may have missed it.
-    async fn bring_image(&self, installed: Installed, pools: &[NodePool]) -> Result<()> {
+    /// Fails if SSH does not reach a server that `is_needed`.
+    async fn require_servers(&self, is_needed: impl Fn(&Host) -> bool) -> Result<()> {
+        let (site, needs) = (self.site, Needs::default());
+        site.ssh.connect_all(site.servers().iter()).await;
+        let away = site
+            .servers()
+            .iter()
+            .filter(|host| site.is_away(host) && is_needed(host));
+        Ok(deliver::ask(&site.ssh, away.map(|host| (host, &needs)))
+            .await
+            .map(drop)?)
+    }
+
+    /// Brings it to all machines that answer. One may have been off when the cluster got this build.
+    async fn bring_image(
+        &self,
+        installed: Installed,
+        stored: Option<&crd::ControlPlane>,
+    ) -> Result<()> {
         let (site, mut hosts) = (self.site, self.site.hosts_with_agents());
-        let statuses = pools.iter().filter_map(|pool| pool.status.as_ref());
-        let lagging = statuses.filter(|status| {
-            !(is_true(&status.conditions, UP_TO_DATE)
-                && is_true(&status.conditions, AGENTS_CONNECTED))
-        });
-        let lagging: BTreeSet<&str> = lagging
-            .flat_map(|status| &status.machines)
-            .map(|row| &*row.name)
-            .collect();
-        hosts.retain(|host| {
-            installed == Installed::Outdated
-                || (installed == Installed::Same && lagging.contains(&*host.name))
-        });
-        site.keep_reachable(&mut hosts, |host| host).await;
+        match installed {
+            Installed::Kept => return Ok(()),
+            Installed::Same => hosts.retain(|host| site.ssh.connected(&host.destination).is_some()),
+            Installed::Outdated => {
+                // The new operator may be scheduled on any server that runs.
+                self.require_servers(|host| stored.is_none_or(|it| !site.is_dead(host, it)))
+                    .await?;
+                site.keep_reachable(&mut hosts, |host| host).await;
+            }
+        }
         Ok(deliver::bring_image(&site.ssh, &hosts, self.program).await?)
     }
 }

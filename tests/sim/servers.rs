@@ -85,6 +85,8 @@ impl Servers {
             include_str!("../../src/deliver/facts.sh") => return facts,
             include_str!("../../src/deliver/trouble.sh")
             | include_str!("../../src/deliver/probe.sh") => {}
+            // No simulated machine loses a program or a service. The suite `incidents` has those.
+            include_str!("../../src/deliver/repair.sh") if arguments[0] == "look" => {}
             include_str!("../../src/ops/up/attempt.sh") => match arguments {
                 ["begin", _, note] if machine.is_none() => {
                     state.founding = Some((*note).to_owned())

@@ -5,6 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use seedbed::machine::virtual_ip;
 use seedbed::objects::names;
 use seedbed::pki::secret_names;
 use seedbed::runtime::clock::Clock;
@@ -86,7 +87,15 @@ impl World {
     /// The machine that the seed reaches at an address, with its name.
     pub fn machine_at(&self, address: IpAddr) -> Option<(&String, &Machine)> {
         let mut machines = self.machines.iter();
-        machines.find(|(_, machine)| machine.address == address && machine.answers())
+        let shares = |machine: &Machine| {
+            let settings = machine.disk.text(virtual_ip::SETTINGS);
+            let settings =
+                settings.map(|text| serde_json::from_str::<virtual_ip::Settings>(text).unwrap());
+            settings.is_some_and(|it| it.address() == address) && self.is_ready(machine)
+        };
+        machines.find(|(_, machine)| {
+            (machine.address == address || shares(machine)) && machine.answers()
+        })
     }
 
     /// Whether a machine runs an API server that is ready.

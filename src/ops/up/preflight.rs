@@ -15,6 +15,8 @@ pub(super) struct Preflight {
     pub targets: Vec<Target>,
     /// By the name of the worker: the part of its script that installs programs.
     pub installations: BTreeMap<String, String>,
+    /// By the name of the machine: the script that installs the programs which it has lost.
+    pub reinstallations: BTreeMap<String, String>,
 }
 
 impl Preflight {
@@ -43,6 +45,10 @@ impl Preflight {
                 if let Some(pem) = ca_pem {
                     needs.identity = Identity::new(needs.identity.path, pem.as_bytes());
                 }
+                let reinstallation = script::reinstallation(contents);
+                preflight
+                    .reinstallations
+                    .extend(reinstallation.map(|script| (name.clone(), script)));
                 let installation = script::installation(contents).filter(|_| index > 0);
                 preflight
                     .installations

@@ -46,6 +46,23 @@ pub fn installation(contents: &Contents) -> Option<String> {
     )
 }
 
+/// The script that installs the programs which a running machine has lost. `None`: the spec has no `installation`.
+pub fn reinstallation(contents: &Contents) -> Option<String> {
+    let script = contents.installation.as_ref()?;
+    if !Needs::of(contents).configures_containerd {
+        return Some(format!("set -- other\n{script}"));
+    }
+    // A first boot only looks for the daemon, and not for the other programs in its archive.
+    let mut calls = script.lines();
+    let rest = calls.find_map(|line| line.strip_prefix("with_containerd ")).map(|source| {
+        format!("has ctr && has containerd-shim-runc-v2 || {{ download containerd {source}; unpack bin /usr/local/bin; }}\n")
+    });
+    Some(format!(
+        "set -- containerd\n{script}\n{}",
+        rest.unwrap_or_default()
+    ))
+}
+
 /// Renders the script in ASCII. It is never compressed, because people read it before they run it.
 pub(super) fn stored(contents: &Contents, optional: Vec<Command>, budget_bytes: usize) -> Stored {
     let needs = Needs::of(contents);
