@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::controllers::backups::first_aid;
@@ -94,36 +95,46 @@ pub async fn run(settings: Settings) -> Result<(), OperatorError> {
             timings,
             leadership,
         );
-        let namespaces = settings.watched();
         let aid = first_aid(
             Arc::clone(&context),
-            namespaces.clone(),
+            settings.watched(),
             elector.refusals(),
             events(&reading),
         );
         let _aid = AbortOnDropHandle::new(tokio::spawn(aid));
-        let mut running = JoinSet::new();
-        let led = elector
-            .lead(&shutdown, || {
-                metrics.leading(true);
-                controllers::run(
-                    &mut running,
-                    context,
-                    &namespaces,
-                    settings.concurrency,
-                    shutdown.clone(),
-                )
-            })
-            .await;
-        metrics.leading(false);
-        shutdown.cancel();
-        running.shutdown().await;
-        led?;
+        lead(elector, context, &settings, &shutdown).await?;
     }
     if let Ok(served) = serving.await {
         served?;
     }
     Ok(())
+}
+
+/// Runs the controllers while this process holds the Lease.
+async fn lead(
+    elector: Elector,
+    context: Arc<Context>,
+    settings: &Settings,
+    shutdown: &CancellationToken,
+) -> Result<(), LeaseError> {
+    let (metrics, namespaces) = (context.metrics.clone(), settings.watched());
+    let mut running = JoinSet::new();
+    let led = elector
+        .lead(shutdown, || {
+            metrics.leading(true);
+            controllers::run(
+                &mut running,
+                context,
+                &namespaces,
+                settings.concurrency,
+                shutdown.clone(),
+            )
+        })
+        .await;
+    metrics.leading(false);
+    shutdown.cancel();
+    running.shutdown().await;
+    led.map(drop)
 }
 
 async fn seed_config() -> Result<kube::Config, OperatorError> {
