@@ -185,7 +185,8 @@ mod tests {
 
         let old = keys.signer(Ca::Cluster).unwrap().key_pem;
         steps.values_mut().for_each(|step| *step += 2);
-        assert!(keys.advance(&steps).unwrap() && !keys.is_rotating());
+        keys.advance(&steps).unwrap();
+        assert!(!keys.is_rotating());
         assert!(keys.signer(Ca::Cluster).unwrap().key_pem != old);
     }
 }

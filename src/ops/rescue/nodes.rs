@@ -197,12 +197,17 @@ mod tests {
         let objects = operator::objects("clusters").unwrap();
         let deployment = objects.iter().find(|one| one["kind"] == "Deployment");
         let tolerations = &deployment.unwrap()["spec"]["template"]["spec"]["tolerations"];
-        let is_tolerated = |effect: &str| {
+        let is_tolerated = |key: &str, effect: &str| {
             let mut all = tolerations.as_array().unwrap().iter();
-            all.any(|one| one.get("effect").is_none_or(|its| its == effect))
+            all.any(|one| {
+                one.get("key").is_none_or(|its| its == key)
+                    && one.get("effect").is_none_or(|its| its == effect)
+            })
         };
         for taints in [OUT_OF_SERVICE, REJOINING] {
-            let repels = taints.iter().any(|(_, effect)| !is_tolerated(effect));
+            let repels = taints
+                .iter()
+                .any(|(key, effect)| !is_tolerated(key, effect));
             assert!(repels, "{taints:?}");
         }
     }
