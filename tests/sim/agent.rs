@@ -164,6 +164,11 @@ pub fn serve(world: &mut World, name: &str, request: &http::Request<Bytes>) -> R
         ("POST", "/v1/host-changes") => host::change(world, name, request.body()),
         ("POST", "/v1/confirmations") => host::confirm(world, name, request.body()),
         ("POST", "/v1/rejoin") => host::rejoin(world, name, request.body()),
+        ("GET", "/v1/member") => host::member(machine),
+        ("POST", "/v1/node") => {
+            world.machines.get_mut(name).unwrap().is_registered = false;
+            respond(204, "")
+        }
         ("GET", "/v1/restore") => restore::report(machine),
         ("POST", "/v1/restore") => restore::take(world, name, request.body()),
         ("POST", "/v1/changes") => {

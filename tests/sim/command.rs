@@ -24,7 +24,8 @@
 //! - `static pods on <m> do not start with new files`, `... start with new files`; `kubelet on <m> does not start ...`
 //! - `kubelet <version> is installed on <m>` by a person, and does not run yet
 //! - `API server on <m> ends at its start`, until it gets other files
-//! - `etcd on <m> stops`, until it gets another manifest; `starts`, `is corrupt`, `answers for another cluster`
+//! - `etcd on <m> stops`, until it gets another manifest; `starts`, `is corrupt`, `answers for another cluster`,
+//!   `has damaged data`, `has damaged data again`, `has a full disk`
 //! - `etcd of <cluster> lists a stranger`, `loses member <name>`, `has revision <n>`, `refuses changes`, `takes changes`,
 //!   `is restored from a snapshot`
 //! - `pod <namespace/name> runs on <node>`, `... runs on <node> and may not be evicted`, `pod <p> ends`;

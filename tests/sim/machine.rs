@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use seedbed::domain::{ClusterId, sha256_hex};
+use seedbed::machine::member::MemberFault;
 use seedbed::machine::{
     AGENT_FOLDER, AGENT_MANIFEST, BOOTSTRAP_KUBECONFIG, MachinePod, ReportedFile, lasting,
 };
@@ -29,6 +30,8 @@ pub struct Machine {
     pub is_cut_off: bool,
     /// Its etcd was stopped, by hand or by a fault of its own.
     pub is_etcd_stopped: bool,
+    /// Why its etcd does not start, as its agent knows.
+    pub etcd_fault: Option<MemberFault>,
     /// Its API server ends at its start.
     pub is_api_server_down: bool,
     /// The cluster ID with which its etcd answers, if that is a wrong one.
@@ -277,6 +280,7 @@ impl Machine {
             is_on: true,
             is_cut_off: false,
             is_etcd_stopped: false,
+            etcd_fault: None,
             is_api_server_down: false,
             other_cluster: None,
             data_of: None,
@@ -304,7 +308,10 @@ impl Machine {
     }
 
     pub fn runs_member(&self, name: &str) -> bool {
-        self.is_on && !self.is_etcd_stopped && self.data_of.as_deref() == Some(name)
+        self.is_on
+            && !self.is_etcd_stopped
+            && self.etcd_fault.is_none()
+            && self.data_of.as_deref() == Some(name)
     }
 
     /// Whether the seed reaches it.

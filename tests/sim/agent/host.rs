@@ -2,6 +2,7 @@
 
 use jiff::Timestamp;
 use seedbed::machine::host::{HostChange, HostReport};
+use seedbed::machine::member::MemberReport;
 use seedbed::machine::notes::{Confirmation, is_optional_key, note_path};
 use seedbed::machine::{Change, ETCD_GUARD, ReportedFile, keys};
 use serde_json::json;
@@ -135,10 +136,19 @@ pub fn rejoin(world: &mut World, name: &str, body: &[u8]) -> Response {
         new.servers = Servers::of(&new.disk);
         // Its guard moves the data aside, and its kubelet restarts.
         (new.data_of, new.is_registered) = (None, false);
+        new.etcd_fault = None;
         *machine = new;
         world
             .log
             .say(format!("{name} moves its old etcd data aside"));
     }
     respond(204, "")
+}
+
+pub fn member(machine: &Machine) -> Response {
+    let report = MemberReport {
+        member: machine.data_of.clone().unwrap_or_default(),
+        fault: machine.etcd_fault,
+    };
+    respond(200, serde_json::to_string(&report).unwrap())
 }

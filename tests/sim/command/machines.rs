@@ -1,6 +1,7 @@
 //! Commands about machines and what runs on them.
 
 use seedbed::domain::{ClusterId, MemberId};
+use seedbed::machine::member::MemberFault;
 use seedbed::membership::ListedMember;
 
 use super::Told;
@@ -97,6 +98,9 @@ fn member(world: &mut World, name: &str, what: &str) -> Result<(), &'static str>
     let machine = machine(world, name)?;
     match what {
         "stops" | "starts" => machine.is_etcd_stopped = what == "stops",
+        "has damaged data" => machine.etcd_fault = Some(MemberFault::Damaged),
+        "has damaged data again" => machine.etcd_fault = Some(MemberFault::DamagedAgain),
+        "has a full disk" => machine.etcd_fault = Some(MemberFault::DiskFull),
         "answers for another cluster" => machine.other_cluster = Some(ClusterId(0xbad)),
         "is corrupt" => {
             let (founding, data_of) = machine
