@@ -115,10 +115,13 @@ impl Site {
         self.ssh.has_tried(at) && self.ssh.connected(at).is_none()
     }
 
-    /// Whether a server is away, and the cluster has lost it, too.
+    /// Whether a server is away, and the cluster has lost it, too. Its Node stays Ready for the first minute.
     pub(crate) fn is_dead(&self, host: &Host, stored: &crd::ControlPlane) -> bool {
         let mut rows = stored.status.iter().flat_map(|status| &status.machines);
-        self.is_away(host) && rows.any(|row| row.name == host.name && row.node_ready != Some(true))
+        self.is_away(host)
+            && rows.any(|row| {
+                row.name == host.name && [row.node_ready, row.api_server_ready] != [Some(true); 2]
+            })
     }
 
     pub(crate) fn leave_out(&self, host: &Host) {
