@@ -24,6 +24,7 @@ seed      formats
 machines  machines  rest
 e2e       e2e       rest
 recovery  e2e       rescue temporary_seed restore moves membership reprovision
+incidents incidents
 workloads e2e       workloads flux
 servers   e2e       awkward_servers awkward_backups servers::up_says
 endpoints e2e       endpoints runtime
@@ -225,7 +226,7 @@ run_part() { # suite, target, name...
     say "$*"
     # The other suites need the Kubernetes releases that the testbed builds.
     export SEEDBED_READY_MADE=helm
-    [[ $suite != default && $suite != vm ]] || SEEDBED_READY_MADE+=" kubernetes"
+    [[ $suite != default && $suite != incidents && $suite != vm ]] || SEEDBED_READY_MADE+=" kubernetes"
     if [ "$target" != lib ]; then
         mapfile -t tests < <(tests_of "${@:2}")
         [ ${#tests[@]} != 0 ] || check "a part without tests" false

@@ -10,7 +10,7 @@ use super::images::content::TOOLS_IMAGE;
 use super::machine::Machine;
 
 /// On the machine of a client: the second at which each call has ended, curl's exit code, and how long the lookup took.
-const LOG: &str = "/var/log/calls/log";
+pub const LOG: &str = "/var/log/calls/log";
 /// Those of curl for a name that has no address, and for a timeout.
 const UNRESOLVED: &str = "6";
 const TIMED_OUT: &str = "28";
@@ -82,9 +82,14 @@ impl Since {
 
     /// The calls of the clients on these machines.
     pub fn calls<'a>(self, machines: impl IntoIterator<Item = &'a Machine>) -> Result<Calls> {
+        let log = |machine: &Machine| fs::read_to_string(machine.file(LOG)).unwrap_or_default();
+        self.calls_in(machines.into_iter().map(|it| (it.name(), log(it))))
+    }
+
+    /// The same from the name of each machine, and the text of its [`LOG`].
+    pub fn calls_in<'a>(self, logs: impl Iterator<Item = (&'a str, String)>) -> Result<Calls> {
         let mut calls = Calls::default();
-        for machine in machines {
-            let log = fs::read_to_string(machine.file(LOG)).unwrap_or_default();
+        for (machine, log) in logs {
             for line in log.lines() {
                 let [time, code, lookup] = line.split(' ').collect::<Vec<_>>()[..] else {
                     continue;
@@ -107,7 +112,7 @@ impl Since {
                     calls.failing_for = calls.failing_for.max(after);
                     calls
                         .failed
-                        .push(format!("{} after {after:?}: {code}", machine.name()));
+                        .push(format!("{machine} after {after:?}: {code}"));
                 }
             }
         }

@@ -1,0 +1,92 @@
+//! The endpoint or the operator fails.
+
+use std::thread::sleep;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::json;
+
+use crate::cluster::{Cluster, UP, eventually};
+
+pub fn deleted_operator(cluster: &Cluster) -> Result<()> {
+    cluster.run("kubectl -n seedbed-system delete deployment seedbed --cascade=foreground")?;
+    cluster.up()
+}
+
+pub fn dead_webhook(cluster: &Cluster) -> Result<()> {
+    let exempt = json!({"key": "kubernetes.io/metadata.name", "operator": "NotIn", "values": ["kube-system", "kube-node-lease"]});
+    let webhook = json!({
+        "apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration",
+        "metadata": {"name": "policy", "labels": {"incident": "webhook"}},
+        "webhooks": [{
+            "name": "policy.example.net", "admissionReviewVersions": ["v1"], "sideEffects": "None", "failurePolicy": "Fail",
+            "clientConfig": {"service": {"namespace": "default", "name": "gone"}},
+            "namespaceSelector": {"matchExpressions": [exempt]},
+            "rules": [{"apiGroups": ["*"], "apiVersions": ["*"], "resources": ["*"], "operations": ["CREATE", "UPDATE"], "scope": "Namespaced"}],
+        }],
+    });
+    cluster.run(&format!("echo '{webhook}' | kubectl create -f -"))?;
+    let said = cluster.fails(UP)?;
+    ensure!(said.contains("policy.example.net"), "{said}");
+    cluster
+        .run("kubectl delete validatingwebhookconfiguration policy")
+        .map(drop)
+}
+
+pub fn hung_virtual_ip(cluster: &Cluster) -> Result<()> {
+    let holder = cluster.holders().pop().context("nobody has the address")?;
+    cluster.on(holder, "systemctl kill -s STOP seedbed-virtual-ip")?;
+    eventually("another holder", || {
+        cluster
+            .holders()
+            .pop()
+            .filter(|now| *now != holder)
+            .context("none yet")
+    })?;
+    cluster
+        .on(holder, "systemctl restart seedbed-virtual-ip")
+        .map(drop)
+}
+
+pub fn deleted_virtual_ip(cluster: &Cluster) -> Result<()> {
+    cluster.run("grep -v 'virtualIP: {}' cluster.yaml | kubectl apply -f -")?;
+    eventually("the address to go", || {
+        (1..=3).try_for_each(|server| {
+            cluster
+                .on(server, "! systemctl is-active seedbed-virtual-ip")
+                .map(drop)
+        })
+    })?;
+    operator_keeps_leading(cluster)?;
+    cluster.up()
+}
+
+/// To the machines, this is the same as a load balancer that is gone for good.
+pub fn lost_endpoint(cluster: &Cluster) -> Result<()> {
+    (1..=4).try_for_each(|server| cluster.block(server, &["ip daddr 10.0.0.10"]))?;
+    operator_keeps_leading(cluster)?;
+    let said = cluster.fails(&format!("timeout 30 {UP}"))?;
+    ensure!(!said.contains("is ready"), "{said}");
+    cluster.run(
+        "sed -i 's/host: 10.0.0.10/host: 10.0.0.11/; s/virtualIP: {}/nodeLocal: {}/' cluster.yaml",
+    )?;
+    cluster.up()
+}
+
+/// The same process holds the Lease for longer than that lasts without a renewal.
+fn operator_keeps_leading(cluster: &Cluster) -> Result<()> {
+    let lease = |field| {
+        cluster.run(&format!(
+            "for n in 1 2 3; do kubectl -s https://10.0.0.1$n:6443 -n seedbed-system get lease seedbed -o jsonpath={{.spec.{field}}} 2>/dev/null && break; done"
+        ))
+    };
+    let holder = lease("holderIdentity")?;
+    sleep(Duration::from_secs(20));
+    let renewed = lease("renewTime")?;
+    sleep(Duration::from_secs(6));
+    ensure!(
+        lease("holderIdentity")? == holder && lease("renewTime")? != renewed,
+        "{holder} no longer leads"
+    );
+    Ok(())
+}

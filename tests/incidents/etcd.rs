@@ -1,0 +1,156 @@
+//! etcd fills up, or one member fails.
+
+use std::thread::sleep;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+
+use crate::cluster::{Cluster, UP, eventually};
+
+const ETCD_CLUSTER: &str =
+    "kubectl -n clusters get etcdclusters.seedbed.dev prod --request-timeout 10s";
+const WRITE: &str = "kubectl annotate --overwrite --request-timeout 5s service web written=$RANDOM";
+/// Stores 900 kB as ConfigMap `$1`. `kubectl apply` would take seconds to parse that.
+const STORE: &str = r#"store() {
+    printf '{"metadata": {"name": "%s", "labels": {"incident": "etcd"}}, "data": {"a": "%s"}}' $1 $(head -c 675000 /dev/urandom | base64 -w 0) >large.json
+    all=/api/v1/namespaces/default/configmaps
+    if [ $1 = "$last" ]; then kubectl replace --validate=false --raw $all/$1 -f large.json; else kubectl create --raw $all -f large.json; fi >/dev/null && last=$1
+}"#;
+/// With one request. After slower deletions, the warning stays until the API servers compact, for up to ten minutes.
+const DELETE: &str = "kubectl delete --raw '/api/v1/namespaces/default/configmaps?labelSelector=incident' >/dev/null";
+
+/// Stores ConfigMaps until etcd refuses. Their `name` may contain `$n`.
+fn fill(cluster: &Cluster, name: &str) -> Result<()> {
+    let said = cluster.run(&format!("{STORE}; for n in $(seq 600); do store {name} 2>refusal || ! grep 'space exceeded' refusal || break; done"))?;
+    ensure!(!said.is_empty(), "it has not filled up");
+    Ok(())
+}
+
+pub fn full_of_history(cluster: &Cluster) -> Result<()> {
+    fill(cluster, "large")?;
+    cluster.awaits("writes", WRITE)?;
+    cluster.run("kubectl delete configmap large").map(drop)
+}
+
+/// Fills it until no compaction helps, and `up` says so.
+fn fill_with_objects(cluster: &Cluster) -> Result<()> {
+    for round in 0..3 {
+        fill(cluster, &format!("large-{round}-$n"))?;
+        if let Ok(said) = cluster.fails(UP) {
+            ensure!(said.contains("raise quota-backend-bytes"), "{said}");
+            return Ok(());
+        }
+    }
+    anyhow::bail!("up has found room each time")
+}
+
+pub fn full_of_objects(cluster: &Cluster) -> Result<()> {
+    let warns = "seedbed status prod -n clusters | grep 'of its quota'";
+    cluster.run(&format!(
+        "{STORE}; for n in $(seq 200); do store early-$n || exit; \
+         ssh ubuntu@10.0.0.11 curl -s localhost:2381/metrics | awk '/^etcd_mvcc_db_total_size_in_bytes/ {{ size = $2 }} \
+         /^etcd_server_quota_backend_bytes/ {{ exit size < 0.82 * $2 }}' && break; done"
+    ))?;
+    cluster.awaits("the warning", warns)?;
+    fill_with_objects(cluster)?;
+    // For longer than a Lease lasts.
+    cluster.run("for _ in $(seq 15); do kubectl get service web --request-timeout 10s || exit; sleep 2; done")?;
+    cluster.fails(WRITE)?;
+    cluster.run(DELETE)?;
+    cluster.awaits("writes", WRITE)
+}
+
+pub fn raised_quota(cluster: &Cluster) -> Result<()> {
+    fill_with_objects(cluster)?;
+    let quota: u64 = cluster
+        .run(r#"grep -oP 'quota-backend-bytes, value: "\K[0-9]+' cluster.yaml"#)?
+        .parse()?;
+    cluster.run(&format!("sed -i s/{quota}/{}/ cluster.yaml", 2 * quota))?;
+    cluster.up()?;
+    cluster.run(&format!("{WRITE} && {DELETE}")).map(drop)
+}
+
+pub fn member_cut_off(cluster: &Cluster) -> Result<()> {
+    cluster.clients_leave(3, || cluster.block(3, &["tcp dport 2380"]))?;
+    cluster.run(WRITE)?;
+    cluster.unblock(3)
+}
+
+pub fn wrong_argument(cluster: &Cluster) -> Result<()> {
+    let manifest = "/etc/kubernetes/manifests/etcd.yaml";
+    cluster.on(
+        2,
+        &format!(
+            "cp -p {manifest} . && sed -i 's/^    - etcd$/&\\n    - --no-such-flag/' {manifest}"
+        ),
+    )?;
+    is_not_replaced(cluster, 2, "")?;
+    cluster.on(2, &format!("mv etcd.yaml {manifest}")).map(drop)
+}
+
+pub fn full_disk(cluster: &Cluster) -> Result<()> {
+    cluster.on(3,
+        "kill -STOP $(pidof etcd) && cd /var/lib && mkdir -p etcd-before && mount --bind etcd etcd-before && mount --make-private etcd-before && \
+         mount -t tmpfs -o size=1500m,mode=700 small etcd && cp -a etcd-before/. etcd && umount etcd-before && rm -f etcd/member/wal/*.tmp && \
+         ! head -c 1500M /dev/zero >etcd/filler && kill -KILL $(pidof etcd)"
+    )?;
+    // It only fails once it needs more room.
+    cluster.run(&format!(
+        "{STORE}; for n in $(seq 20); do store large; done; kubectl delete configmap large"
+    ))?;
+    is_not_replaced(cluster, 3, "disk is full")?;
+    cluster
+        .on(3, "rm /var/lib/etcd/filler && systemctl restart kubelet")
+        .map(drop)
+}
+
+/// The first time, the member is replaced. The second time, that takes a person.
+pub fn damaged_database(cluster: &Cluster) -> Result<()> {
+    let damage = "kill -STOP $(pidof etcd) && dd if=/dev/zero of=/var/lib/etcd/member/snap/db bs=1M count=1 conv=notrunc && kill -KILL $(pidof etcd)";
+    let old = cluster.run(&member(1, "id"))?;
+    cluster.clients_leave(1, || cluster.on(1, damage).map(drop))?;
+    cluster.awaits(
+        "a new member",
+        &format!("{} | grep -v {old}", member(1, "id")),
+    )?;
+    cluster.on(1, "ls /var/lib/etcd/member.*/snap/db")?;
+    cluster.is_healthy()?;
+
+    cluster.on(1, damage)?;
+    is_not_replaced(cluster, 1, "damaged again")?;
+    cluster.run("echo server-1 | seedbed reset prod server-1 -n clusters --return")?;
+    cluster.up()
+}
+
+/// A command that prints a field of a server's member.
+fn member(server: u8, field: &str) -> String {
+    format!(
+        r#"{ETCD_CLUSTER} -o 'jsonpath={{.status.members[?(@.machine=="server-{server}")].{field}}}'"#
+    )
+}
+
+fn keeps_its_members(cluster: &Cluster, during: impl Fn() -> Result<()>) -> Result<()> {
+    let members = || {
+        eventually("the members", || {
+            cluster.run(&format!(
+                "{ETCD_CLUSTER} -o jsonpath={{.status.ledger.slots[*].memberID}} | grep ."
+            ))
+        })
+    };
+    let before = members()?;
+    during()?;
+    ensure!(members()? == before, "a member was replaced");
+    Ok(())
+}
+
+/// Waits until the member is reported with this `message`, and then for longer than `nodeLoss.timeout`.
+fn is_not_replaced(cluster: &Cluster, server: u8, message: &str) -> Result<()> {
+    keeps_its_members(cluster, || {
+        cluster.awaits(
+            "the report",
+            &format!("{} | grep '{message}'", member(server, "message")),
+        )?;
+        sleep(Duration::from_secs(75));
+        Ok(())
+    })
+}
