@@ -88,16 +88,13 @@ pub fn wrong_argument(cluster: &Cluster) -> Result<()> {
     cluster.on(2, &format!("mv etcd.yaml {manifest}")).map(drop)
 }
 
+/// The copy lacks the room that etcd has reserved for its log, so the next write fails.
 pub fn full_disk(cluster: &Cluster) -> Result<()> {
     cluster.on(3,
         "kill -STOP $(pidof etcd) && cd /var/lib && mkdir -p etcd-before && mount --bind etcd etcd-before && mount --make-private etcd-before && \
-         mount -t tmpfs -o size=1500m,mode=700 small etcd && cp -a etcd-before/. etcd && umount etcd-before && rm -f etcd/member/wal/*.tmp && \
+         mount -t tmpfs -o size=1500m,mode=700 small etcd && cp -a --sparse=always etcd-before/. etcd && umount etcd-before && rm -f etcd/member/wal/*.tmp && \
          ! head -c 1500M /dev/zero >etcd/filler && kill -KILL $(pidof etcd)"
     )?;
-    // It only fails once it needs more room.
-    cluster.run(&format!(
-        "{STORE}; for n in $(seq 20); do store large; done; kubectl delete configmap large"
-    ))?;
     is_not_replaced(cluster, 3, "disk is full")?;
     cluster
         .on(3, "rm /var/lib/etcd/filler && systemctl restart kubelet")
