@@ -295,9 +295,10 @@ const LEFT_OUT: &[(&str, &str)] = &[
         "F26, F34, F36, F38",
         "They need an upgrade to another minor release, and these machines run the newest",
     ),
+    ("F27, F28", "Seedbed does not check the load balancer"),
     (
-        "F27, F28, F42, F43, F44, F45, F46, F47",
-        "Seedbed does not handle these",
+        "F42, F43, F44, F45, F46, F47",
+        "Faults during a key rotation are not yet in the catalogue",
     ),
     (
         "F30",
