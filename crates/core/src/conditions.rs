@@ -16,7 +16,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 pub use self::events::{ANNOUNCED, EVENTS, EventReason, EventSpec};
-pub use self::shared::{Cause, ca_ends_first, first_to_expire};
+pub use self::shared::{Cause, ca_ends_first, first_to_expire, warns_of_ca};
 
 macro_rules! types {
     ($($(#[doc = $doc:literal])+ $name:ident = $text:literal)+) => {

@@ -59,21 +59,8 @@ pub struct Observed {
 impl Observed {
     /// Why a silent member does not start and what follows, for people.
     pub fn fault(&self, view: &MemberView) -> Option<&'static str> {
-        Some(
-            match self
-                .faults
-                .get(&view.name)
-                .filter(|_| view.answer.is_err())?
-            {
-                MemberFault::Damaged => {
-                    "etcd cannot start, because its data is damaged; the member counts as lost after nodeLoss.timeout"
-                }
-                MemberFault::DamagedAgain => {
-                    "etcd's data is damaged again, so the member is not replaced again; check the disk, then reset or reimage the machine"
-                }
-                MemberFault::DiskFull => "etcd is down, and its disk is full; free space there",
-            },
-        )
+        let fault = self.faults.get(&view.name)?;
+        view.answer.is_err().then(|| fault.message())
     }
 
     /// A hint for people about the machine of a silent member.

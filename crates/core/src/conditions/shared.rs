@@ -13,6 +13,8 @@ use crate::pki::secret_names::CERTIFICATE;
 
 /// Certificates that expire within this time are reported.
 const EXPIRY_NOTICE: SignedDuration = SignedDuration::from_hours(30 * 24);
+/// How the warning about a CA begins.
+const CA_WARNING: &str = "CA ";
 
 /// Why a machine is not up to date, or cannot be changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -185,8 +187,14 @@ fn ca_ends_soon(expiries: &BTreeMap<String, Timestamp>, now: Timestamp) -> Optio
         .then(|| ca_ends(name, *expiry))
 }
 
+/// Whether a message of `CertificatesValid` warns of the end of a CA. The reason does not tell.
+#[doc(hidden)]
+pub fn warns_of_ca(message: &str) -> bool {
+    message.starts_with(CA_WARNING)
+}
+
 fn ca_ends(name: &str, expiry: Timestamp) -> String {
     format!(
-        "CA {name} expires at {expiry}, and the cluster stops working then; seedbed rotate --extend gives it a new life"
+        "{CA_WARNING}{name} expires at {expiry}, and the cluster stops working then; seedbed rotate --extend gives it a new life"
     )
 }

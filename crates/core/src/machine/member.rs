@@ -61,6 +61,25 @@ impl MemberFault {
         }
         (says(&DAMAGE) && !says(&NOT_THE_DATA)).then_some(Self::Damaged)
     }
+
+    /// Why the member does not start and what follows, for people.
+    pub fn message(self) -> &'static str {
+        match self {
+            Self::Damaged => {
+                "etcd cannot start, because its data is damaged; the member counts as lost after nodeLoss.timeout"
+            }
+            Self::DamagedAgain => {
+                "etcd's data is damaged again, so the member is not replaced again; check the disk, then reset or reimage the machine"
+            }
+            Self::DiskFull => "etcd is down, and its disk is full; free space there",
+        }
+    }
+
+    /// The fault with this [`message`](Self::message), which is all that a status has of it.
+    pub fn from_message(message: &str) -> Option<Self> {
+        let all = [Self::Damaged, Self::DamagedAgain, Self::DiskFull];
+        all.into_iter().find(|fault| fault.message() == message)
+    }
 }
 
 #[cfg(test)]
