@@ -15,6 +15,7 @@ use tower::BoxError;
 
 use crate::domain::HostPort;
 use crate::etcd::{EtcdApi, EtcdClients, EtcdCredentials};
+use crate::kube_ext::kubeconfig;
 use crate::pki::KeyPair;
 use crate::runtime::lease::Fence;
 use crate::workload::client::{CONNECT_TIMEOUT, ask_with};
@@ -55,6 +56,12 @@ pub trait Dialer: Send + Sync {
         at: &'a HostPort,
         ca_pem: Option<&'a str>,
     ) -> BoxFuture<'a, Result<Timestamp, BoxError>>;
+
+    /// Whether the operator itself runs in the cluster that has this CA.
+    #[doc(hidden)]
+    fn is_own_cluster(&self, ca_pem: &str) -> bool {
+        kubeconfig::is_of_own_cluster(ca_pem)
+    }
 }
 
 impl dyn Dialer {

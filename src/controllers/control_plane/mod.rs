@@ -53,7 +53,6 @@ use super::write_status::write_status;
 use crate::controllers::fair_limit::Permit;
 use crate::crd::ControlPlane;
 use crate::domain::{NodeName, UserFile};
-use crate::kube_ext::kubeconfig;
 use crate::objects::hold::Hold;
 use crate::own_image::HasAgent as _;
 use crate::resolve::control_plane::{Inputs, Resolved, resolve};
@@ -179,7 +178,7 @@ async fn look_after(
         let applied = Box::pin(addons::apply(&published, &live));
         live.addons = permit.while_waiting(applied).await;
     }
-    live.is_self_hosted = kubeconfig::is_of_own_cluster(&found.trust.ca_pem);
+    live.is_self_hosted = context.dialer().is_own_cluster(&found.trust.ca_pem);
     let followed = Box::pin(endpoint::follow(&published, &live));
     live.endpoints = permit.while_waiting(followed).await;
     let cluster = match &observed.etcd {

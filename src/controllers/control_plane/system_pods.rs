@@ -9,7 +9,6 @@ use super::live::Live;
 use super::memory::{Context, InOrder};
 use crate::conditions::EventReason;
 use crate::crd::ControlPlane;
-use crate::kube_ext::kubeconfig;
 use crate::runtime::lease;
 use crate::workload::{self, CrowdedDns, SystemPods};
 
@@ -36,7 +35,7 @@ pub async fn look_after(
     }
     // The chart names the Lease as it names the Deployment.
     let operator = lease::OWN.get().and_then(|name| name.split_once('/'));
-    let operator = operator.filter(|_| kubeconfig::is_of_own_cluster(&found.trust.ca_pem));
+    let operator = operator.filter(|_| context.dialer().is_own_cluster(&found.trust.ca_pem));
     let Ok((system, crowded)) = workload::system_pods(client, operator).await else {
         return SystemPods::default();
     };
