@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::apply::CALLS_AT_ONCE;
 use super::client::{CALL_DEADLINE, patch_params};
-use super::drain_rules::{DrainLimit, Phase, has_to_leave, refused};
+use super::drain_rules::{DrainLimit, Phase, Unfinished, has_to_leave, refused};
 use super::node_view::{is_control_plane_node, is_cordoned_by_us, is_leaving};
 use super::nodes::node;
 use super::pages::pages;
@@ -36,6 +36,15 @@ pub enum Drained {
     Waiting(String),
 }
 
+impl Drained {
+    pub(crate) fn unfinished(self) -> Option<Unfinished> {
+        match self {
+            Self::Gone => None,
+            Self::Waiting(why) => Some(why.into()),
+        }
+    }
+}
+
 /// Makes one pass to drain and delete `node`. The drain began at `started`.
 pub async fn drain(
     client: &Client,
@@ -44,16 +53,27 @@ pub async fn drain(
     started: Timestamp,
     now: Timestamp,
 ) -> Result<Drained, CallError> {
-    let limit = timeout.into();
+    let left = drain_pass(client, node, timeout.into(), started, now).await?;
+    Ok(left.map_or(Drained::Gone, |left| Drained::Waiting(left.why)))
+}
+
+/// As [`drain`], and tells whether the drain is held. `None`: the Node is gone.
+pub(crate) async fn drain_pass(
+    client: &Client,
+    node: &Node,
+    limit: DrainLimit,
+    started: Timestamp,
+    now: Timestamp,
+) -> Result<Option<Unfinished>, CallError> {
     // Past the deadline, a Node goes even if it cannot be written.
     if !is_leaving(node) && limit.phase(started, now) != Phase::Over {
         let annotations = json!({names::ANNOTATION_DRAIN_STARTED: rfc3339(started)});
         let patch = json!({"metadata": {"uid": node.uid(), "annotations": annotations}});
         patch_node(client, node, patch).await?;
     }
-    match vacate(client, node, limit, started, now).await? {
-        Some(text) => Ok(Drained::Waiting(text)),
-        None => remove(client, node).await,
+    match vacate_pass(client, node, limit, started, now).await? {
+        None => remove(client, node).await.map(Drained::unfinished),
+        left => Ok(left),
     }
 }
 
@@ -66,7 +86,18 @@ pub async fn vacate(
     started: Timestamp,
     now: Timestamp,
 ) -> Result<Option<String>, CallError> {
-    let limit = timeout.into();
+    let left = vacate_pass(client, node, timeout.into(), started, now).await?;
+    Ok(left.map(|left| left.why))
+}
+
+/// As [`vacate`], and tells whether the drain is held.
+pub(crate) async fn vacate_pass(
+    client: &Client,
+    node: &Node,
+    limit: DrainLimit,
+    started: Timestamp,
+    now: Timestamp,
+) -> Result<Option<Unfinished>, CallError> {
     let phase = limit.phase(started, now);
     if phase == Phase::Over {
         // Ignore pods that are left, and errors when reading them.
@@ -81,9 +112,8 @@ pub async fn vacate(
         && limit.may_pause(started, now)
         && let Some(addon) = restarts::before_evictions(client, now).await?
     {
-        return Ok(Some(format!(
-            "waiting for {addon} to start before evicting pods"
-        )));
+        let why = format!("waiting for {addon} to start before evicting pods");
+        return Ok(Some(why.into()));
     }
     let calls: Vec<_> = pods
         .iter()
@@ -91,11 +121,11 @@ pub async fn vacate(
         .map(|pod| send_away(client, pod, phase))
         .collect();
     let sent = stream::iter(calls).buffer_unordered(CALLS_AT_ONCE);
-    let mut left: Vec<String> = sent.try_collect().await?;
+    let (mut left, refusals): (Vec<String>, Vec<bool>) = sent.try_collect().await?;
     if !are_all {
         left.push("further pods".to_owned());
     }
-    Ok((!left.is_empty()).then(|| limit.waits_for(left, started, now)))
+    Ok((!left.is_empty()).then(|| limit.waits_for(left, refusals.contains(&true), started, now)))
 }
 
 /// Cordons and deletes the Node of a released control-plane machine, and its pods with it. Succeeds if there is no such Node,
@@ -186,15 +216,15 @@ async fn patch_node(client: &Client, node: &Node, patch: Value) -> Result<(), Ca
     within(CALL_DEADLINE, patched).await
 }
 
-/// Evicts a pod, or deletes it once the deadline has passed, and describes its state for people. Fails only if the API server
-/// cannot be reached: any other error of a pod does not hold up the rest.
-async fn send_away(client: &Client, pod: &Pod, phase: Phase) -> Result<String, CallError> {
+/// Evicts a pod, or deletes it once the deadline has passed. Returns its state for people, and whether that was refused. Fails
+/// only if the API server cannot be reached: any other error of a pod does not hold up the rest.
+async fn send_away(client: &Client, pod: &Pod, phase: Phase) -> Result<(String, bool), CallError> {
     let namespace = pod.namespace().unwrap_or_default();
     let name = pod.name_any();
     let api: Api<Pod> = Api::namespaced(client.clone(), &namespace);
     let shown = format!("{namespace}/{name}");
     if pod.metadata.deletion_timestamp.is_some() {
-        return Ok(format!("{shown} is ending"));
+        return Ok((format!("{shown} is ending"), false));
     }
     let sent = if phase == Phase::Evicting {
         let params = EvictParams::default();
@@ -206,10 +236,11 @@ async fn send_away(client: &Client, pod: &Pod, phase: Phase) -> Result<String, C
         let deleted = send(&api, |to| to.delete(&name, &params));
         within(CALL_DEADLINE, deleted).await
     };
+    let refusal = |why: &str| (refused(&shown, why), true);
     match sent {
-        Ok(()) => Ok(format!("{shown} is ending")),
+        Ok(()) => Ok((format!("{shown} is ending"), false)),
         // The API server has just listed all pods, so it is probably a webhook for this pod that hangs.
-        Err(late @ CallError::Deadline(_)) => Ok(refused(&shown, &late.to_string())),
+        Err(late @ CallError::Deadline(_)) => Ok(refusal(&late.to_string())),
         Err(error) if error.is_unreachable() => Err(error),
         Err(CallError::Api(error)) => Ok(match *error {
             // A PodDisruptionBudget allows no eviction now.
@@ -220,13 +251,12 @@ async fn send_away(client: &Client, pod: &Pod, phase: Phase) -> Result<String, C
                     .iter()
                     .flat_map(|details| &details.causes)
                     .next();
-                refused(
-                    &shown,
-                    cause.map_or(&status.message, |cause| &cause.message),
-                )
+                refusal(cause.map_or(&status.message, |cause| &cause.message))
             }
-            kube::Error::Api(status) if status.is_not_found() => format!("{shown} has just ended"),
-            other => refused(&shown, &other.to_string()),
+            kube::Error::Api(status) if status.is_not_found() => {
+                (format!("{shown} has just ended"), false)
+            }
+            other => refusal(&other.to_string()),
         }),
         Err(other) => Err(other),
     }

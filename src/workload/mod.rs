@@ -50,6 +50,7 @@ pub(crate) use dns::CrowdedDns;
 #[cfg(test)]
 pub use drain::pods_on;
 pub use drain::{Drained, cordon, drain, note, remove_node, undo_drain, vacate};
+pub(crate) use drain::{drain_pass, vacate_pass};
 pub use leaders::lease_version;
 pub(crate) use leaders::virtual_ip;
 pub(crate) use nodes::node_versions;

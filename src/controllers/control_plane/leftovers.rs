@@ -17,8 +17,8 @@ use crate::crd::OnDrainTimeout;
 use crate::kube_ext::call::CallError;
 use crate::objects::names;
 use crate::workload;
-use crate::workload::drain_rules::{DrainLimit, counted_from};
-use crate::workload::{Drained, Labelled};
+use crate::workload::Labelled;
+use crate::workload::drain_rules::{DrainLimit, Unfinished, counted_from};
 
 /// How long to wait before looking again once nothing was left, unless another pool is deleted.
 const PERIOD: Duration = Duration::from_secs(300);
@@ -30,6 +30,8 @@ const CALLS_AT_ONCE: usize = 8;
 pub struct Left {
     /// Nodes that are being removed, with what each waits for.
     pub leaving: Vec<String>,
+    /// The first of them whose drain only a person can end.
+    pub held_drain: Option<String>,
     /// What went wrong, for people.
     pub problems: Vec<String>,
 }
@@ -155,19 +157,29 @@ impl Sweep<'_> {
             let further = count - done.len();
             left.leaving.push(format!("{further} further Nodes"));
         }
-        left.leaving.extend(done.into_iter().flatten());
+        let held = done.iter().flatten().filter(|node| node.is_held);
+        left.held_drain = held.map(|node| &node.why).min().cloned();
+        left.leaving
+            .extend(done.into_iter().flatten().map(|node| node.why));
         left.leaving.sort();
     }
 
     /// Takes the next step for a Node. Returns what it waits for; `None` once it is gone.
-    async fn step(&self, name: String, watched: Duration) -> Option<String> {
+    async fn step(&self, name: String, watched: Duration) -> Option<Unfinished> {
         match self.try_step(&name, watched).await {
-            Ok(text) => text.map(|text| format!("Node {name} of a deleted NodePool {text}")),
-            Err(error) => Some(format!("Node {name} of a deleted NodePool: {error}")),
+            Ok(left) => left.map(|left| Unfinished {
+                why: format!("Node {name} of a deleted NodePool {}", left.why),
+                ..left
+            }),
+            Err(error) => Some(format!("Node {name} of a deleted NodePool: {error}").into()),
         }
     }
 
-    async fn try_step(&self, name: &str, watched: Duration) -> Result<Option<String>, CallError> {
+    async fn try_step(
+        &self,
+        name: &str,
+        watched: Duration,
+    ) -> Result<Option<Unfinished>, CallError> {
         let client = self.client;
         let Some(node) = workload::node(client, name).await? else {
             return Ok(None);
@@ -178,9 +190,9 @@ impl Sweep<'_> {
             Step::Note(from) => {
                 let label = from.as_second().to_string();
                 workload::note(client, &node, names::NODE_LABEL_DRAIN_FROM, &label).await?;
-                Ok(Some(rests(from)))
+                Ok(Some(rests(from).into()))
             }
-            Step::Rest(until) => Ok(Some(rests(until))),
+            Step::Rest(until) => Ok(Some(rests(until).into())),
             Step::Drain { since, timeout } => {
                 let since = counted_from(since, timeout, now, watched);
                 let waits = node.labels().contains_key(names::NODE_LABEL_DRAIN_WAITS);
@@ -189,11 +201,14 @@ impl Sweep<'_> {
                 } else {
                     OnDrainTimeout::Delete
                 };
-                match workload::drain(client, &node, DrainLimit { timeout, then }, since, now)
+                match workload::drain_pass(client, &node, DrainLimit { timeout, then }, since, now)
                     .await?
                 {
-                    Drained::Waiting(text) => Ok(Some(format!("is being drained: {text}"))),
-                    Drained::Gone => {
+                    Some(left) => Ok(Some(Unfinished {
+                        why: format!("is being drained: {}", left.why),
+                        ..left
+                    })),
+                    None => {
                         let event = EventReason::NodeDeleted.event(format!(
                             "Node {name}, whose NodePool was deleted, is drained and deleted"
                         ));

@@ -47,6 +47,8 @@ pub struct Live {
     pub leaderless: Option<String>,
     /// Nodes of deleted pools that are being removed, with what each waits for.
     pub leaving: Vec<String>,
+    /// The first of them whose drain only a person can end.
+    pub held_drain: Option<String>,
     /// Who has the virtual IP.
     pub virtual_ip: Option<VirtualIpStatus>,
     /// Set while the endpoint changes: the record for the status, and what that waits for.

@@ -112,7 +112,7 @@ pub async fn roll_out(
     let source = Probed { published, live };
     let pause = Vec::from_iter(removal::pause(etcd, live));
     for (machine, done) in driver.take(&group, &pause, &source, permit).await? {
-        if let Err(why) = done {
+        if let Err(why) = done.map_err(|left| left.why) {
             let machine = machine.as_str();
             tracing::warn!(
                 machine,
@@ -127,7 +127,7 @@ pub async fn roll_out(
     };
     let missing = missing_nodes::due(published, live, &group, &marks);
     for (machine, done) in driver.take(&group, &missing, &source, permit).await? {
-        if let Err(why) = done {
+        if let Err(why) = done.map_err(|left| left.why) {
             tracing::warn!(machine = machine.as_str(), why, "cannot bring a Node back");
         }
     }

@@ -129,6 +129,7 @@ pub async fn probe(
         let left = leftovers::take_back(object, &client, context).await?;
         live.problems.extend(left.problems);
         live.leaving = left.leaving;
+        live.held_drain = left.held_drain;
     }
     Ok(live)
 }

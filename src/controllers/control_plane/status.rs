@@ -254,14 +254,11 @@ fn conditions(facts: &Facts<'_>, stored: &ControlPlaneStatus) -> Conditions {
     if let Some(rollout) = rollout(facts.progress, stored) {
         let before = (&stored.conditions[..], facts.object.metadata.generation);
         rollout_status::add(&mut conditions, &rollout, before, facts.now);
-        rollout_status::add_held_drain(
-            &mut conditions,
-            rollout.message.map(str::to_owned).into_iter(),
-        );
+        rollout_status::add_held_drain(&mut conditions, rollout.held_drain());
     }
     match facts.progress {
         Progress::Probed(.., probed) => {
-            rollout_status::add_held_drain(&mut conditions, probed.live.leaving.iter().cloned());
+            rollout_status::add_held_drain(&mut conditions, probed.live.held_drain.clone());
             let outdated = outdated_keys(&probed.live);
             for why in outdated.iter().chain(probed.live.endpoint_wait()) {
                 add_wait(&mut conditions, why);

@@ -118,12 +118,17 @@ impl<K: Resource<DynamicType = ()> + Sync> Driver<'_, K> {
         let clock = &self.context.clock;
         let upkeep: Vec<Action> = group.machines.iter().filter_map(Action::upkeep).collect();
         for (machine, done) in Box::pin(self.take(group, &upkeep, source, permit)).await? {
-            if let Err(why) = done {
+            if let Err(why) = done.map_err(|left| left.why) {
                 tracing::warn!(machine = machine.as_str(), why, "an agent refuses upkeep");
             }
         }
         let (mut decision, actions) = policy.decide();
+        let mut held_drains = Vec::new();
         for (machine, done) in self.take(group, &actions, source, permit).await? {
+            if done.as_ref().is_err_and(|left| left.is_held) {
+                held_drains.push(machine.to_string());
+            }
+            let done = done.map_err(|left| left.why);
             P::note(&mut decision, machine.as_str(), done, clock.steady());
         }
         let time = clock.monotonic();
@@ -134,6 +139,7 @@ impl<K: Resource<DynamicType = ()> + Sync> Driver<'_, K> {
         let attempts = self.note_attempts(group, sent, time);
         let mut standing = policy.standing(&decision, &answers.agents, &attempts);
         standing.is_agent_refused = self.agent_refused_for(answers, &attempts, time) >= AGENT_TRIAL;
+        standing.held_drains = held_drains;
         Ok(Rolled {
             standing,
             decision,
@@ -165,11 +171,11 @@ impl<K: Resource<DynamicType = ()> + Sync> Driver<'_, K> {
     fn note_attempts(
         &self,
         group: &MachineGroup<'_>,
-        sent: Vec<(&NodeName, Result<(), String>)>,
+        sent: Vec<(&NodeName, steps::Done)>,
         now: Duration,
     ) -> Attempts {
         let sent = sent.into_iter().map(|(machine, done)| {
-            let refused = done.err().map(|why| probe::short(group.role, &why));
+            let refused = done.err().map(|left| probe::short(group.role, &left.why));
             (machine.clone(), Attempt::new(now, refused))
         });
         let used = group.machines.iter().map(|machine| machine.name);

@@ -13,7 +13,6 @@ use crate::conditions::{
 use crate::crd::{RolloutPhase, RolloutStatus, RolloutStrategy};
 use crate::machine::{Account, Accounts};
 use crate::rollout::{self, Attempts, workers};
-use crate::workload::drain_rules;
 
 /// An agent that is silent for this long is not just restarting, nor is its machine.
 const SILENCE: SignedDuration = SignedDuration::from_mins(10);
@@ -32,6 +31,10 @@ pub struct Standing {
     reloading: Option<String>,
     /// A machine has refused a new agent for longer than a pull and a trial take.
     pub(super) is_agent_refused: bool,
+    /// The machines whose drain only a person can end, as this reconcile has found.
+    pub held_drains: Vec<String>,
+    /// The stored message of `Stalled`, if the rollout was held and this reconcile has decided nothing.
+    held_with: Option<String>,
 }
 
 impl Standing {
@@ -111,9 +114,14 @@ impl Standing {
     /// What the stored conditions say, for a reconcile that has not decided anything.
     pub fn as_stored(stored: &[Condition]) -> Self {
         let reasons = [RECONCILING, STALLED].map(|kind| true_reason(stored, kind));
+        let needs_person = reasons.contains(&Some(Reason::RolloutHeld));
+        let held = stored
+            .iter()
+            .find(|old| needs_person && old.type_ == STALLED);
         Self {
             is_wanted: reasons.into_iter().flatten().any(Reason::is_of_rollout),
-            needs_person: reasons.contains(&Some(Reason::RolloutHeld)),
+            needs_person,
+            held_with: held.map(|old| old.message.clone()),
             ..Self::default()
         }
     }
@@ -146,6 +154,16 @@ pub struct Rollout<'a> {
     pub standing: Standing,
 }
 
+impl Rollout<'_> {
+    /// The message, if the drain of the one machine that changes is held. Without a new pass, a record that has stalled the
+    /// object still does, so that `Stalled` does not flap.
+    pub fn held_drain(&self) -> Option<String> {
+        let was_held = self.standing.held_with.as_deref() == self.message;
+        let is_held = was_held || !self.standing.held_drains.is_empty();
+        self.message.filter(|_| is_held).map(str::to_owned)
+    }
+}
+
 /// Adds a rollout to the `conditions` about the health of its object. `stored` are those of the last status, and `generation`
 /// is that of the spec.
 pub fn add(
@@ -159,6 +177,7 @@ pub fn add(
         needs_person,
         ref reloading,
         is_agent_refused,
+        ..
     } = rollout.standing;
     let agents = stored.iter().find(|old| old.type_ == AGENTS_CONNECTED);
     let has_lost_agent = conditions.state(AGENTS_CONNECTED) == Some(State::False)
@@ -210,9 +229,8 @@ pub fn add(
     }
 }
 
-/// Stalls the object if one of these `messages` is that of a drain which only a person can end.
-pub fn add_held_drain(conditions: &mut Conditions, mut messages: impl Iterator<Item = String>) {
-    let held = messages.find(|message| drain_rules::is_held(message));
+/// Stalls the object with the message of a drain that only a person can end, if there is one.
+pub fn add_held_drain(conditions: &mut Conditions, held: Option<String>) {
     if let Some(message) = held.filter(|_| conditions.state(STALLED) != Some(State::True)) {
         conditions.set(STALLED, true, Reason::RolloutHeld, message);
         conditions.set(RECONCILING, false, Reason::Blocked, "");

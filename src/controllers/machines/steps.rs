@@ -17,7 +17,8 @@ use crate::machine::notes::Confirmation;
 use crate::machine::{Change, ETCD_GUARD, KubeletChange, LackingFile, MachinePod};
 use crate::rollout::group::{GroupMachine, MachineGroup, Visit};
 use crate::rollout::{Act, Drain};
-use crate::workload::{self, Drained};
+use crate::workload;
+use crate::workload::drain_rules::Unfinished;
 
 /// A step of a machine. Each may be repeated.
 pub enum Step {
@@ -70,8 +71,8 @@ impl Action {
     }
 }
 
-/// The result of a step: it is done, or what it waits for or what prevents it, for people.
-type Done = Result<(), String>;
+/// The result of a step: it is done, or what it waits for or what prevents it.
+pub(super) type Done = Result<(), Unfinished>;
 
 /// What a step sends to the agent of its machine. `None`: nothing.
 type Prepared = Result<Option<Message>, Stop<String>>;
@@ -126,7 +127,7 @@ impl<K: Resource<DynamicType = ()> + Sync> Driver<'_, K> {
             let done = match (found.map(|at| finished.swap_remove(at).1), step) {
                 (Some(done), _) => done?,
                 (None, Step::Drain { .. } | Step::TakeOut { .. }) => {
-                    Some(Err("its pods have yet to be evicted".to_owned()))
+                    Some(Err("its pods have yet to be evicted".to_owned().into()))
                 }
                 (None, _) => None,
             };
@@ -151,8 +152,12 @@ impl<K: Resource<DynamicType = ()> + Sync> Driver<'_, K> {
     ) -> Result<Option<Done>, Error> {
         Ok(match (step, prepared) {
             (_, Err(Stop::Failed(error))) => return Err(error),
-            (_, Err(Stop::At(why))) => Some(Err(why)),
-            (_, Ok(Some(message))) => Some(self.send(group, machine, &message).await),
+            (_, Err(Stop::At(why))) => Some(Err(why.into())),
+            (_, Ok(Some(message))) => Some(
+                self.send(group, machine, &message)
+                    .await
+                    .map_err(Into::into),
+            ),
             (Step::Drain { .. } | Step::Uncordon | Step::TakeOut { .. }, Ok(None)) => {
                 let done = async {
                     let (client, now) = (source.workload()?, self.context.clock.steady());
@@ -170,7 +175,7 @@ impl<K: Resource<DynamicType = ()> + Sync> Driver<'_, K> {
         group: &MachineGroup<'_>,
         machine: &GroupMachine<'_>,
         message: &Message,
-    ) -> Done {
+    ) -> Result<(), String> {
         let (agent, trust) = (
             server(group, machine)?,
             self.trust.ok_or("it has no agent")?,
@@ -251,7 +256,7 @@ fn confirmation(machine: &GroupMachine<'_>) -> Option<Confirmation> {
     desired.confirmation(machine.name.as_str(), account, machine.has_booted_so())
 }
 
-/// Takes a step for a machine's Node. Returns what is left to do, for people.
+/// Takes a step for a machine's Node. Returns what is left to do.
 async fn change_node(
     client: &Client,
     group: &MachineGroup<'_>,
@@ -259,7 +264,7 @@ async fn change_node(
     step: &Step,
     source: &dyn Source,
     now: Timestamp,
-) -> Result<Option<String>, CallError> {
+) -> Result<Option<Unfinished>, CallError> {
     let read;
     let node = match source.node(machine.name) {
         Some(node) => Some(node),
@@ -281,13 +286,11 @@ async fn change_node(
     };
     let left = match how {
         Drain::Cordon => workload::cordon(client, node).await.map(|()| None)?,
-        Drain::Evict => workload::vacate(client, node, group.drain_limit, since, now).await?,
+        Drain::Evict => workload::vacate_pass(client, node, group.drain_limit, since, now).await?,
     };
     if left.is_some() || !matches!(step, Step::TakeOut { .. }) {
         return Ok(left);
     }
-    Ok(match workload::remove_node(client, machine.name).await? {
-        Drained::Gone => None,
-        Drained::Waiting(why) => Some(why),
-    })
+    let removed = workload::remove_node(client, machine.name).await?;
+    Ok(removed.unfinished())
 }

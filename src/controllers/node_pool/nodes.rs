@@ -17,13 +17,15 @@ use crate::kube_ext::events::EventSpec;
 use crate::objects::names;
 use crate::workload;
 use crate::workload::drain_rules::{DrainLimit, counted_from};
-use crate::workload::{Drained, NodeMarks, NodeView};
+use crate::workload::{NodeMarks, NodeView};
 
 /// The outcome for the pool's Nodes.
 #[derive(Default)]
 pub struct Outcome {
     /// What each Node that is being removed waits for, by name.
     pub leaving: BTreeMap<String, String>,
+    /// Those of them whose drain only a person can end.
+    pub held_drains: Vec<String>,
     /// When the drain of each has begun or will begin, by name.
     pub draining: BTreeMap<String, Timestamp>,
     /// What went wrong, for people.
@@ -62,6 +64,19 @@ pub async fn reconcile_nodes(
             outcome.problems.push(format!("Node {name}: {error}"));
         }
     }
+    drain(client, published, watched, &mut outcome, context).await;
+    outcome
+}
+
+/// Makes one pass for each Node that is being removed.
+async fn drain(
+    client: &Client,
+    published: &Published<'_>,
+    watched: Duration,
+    outcome: &mut Outcome,
+    context: &Context,
+) {
+    let (facts, members) = (published.facts, published.members);
     // This clock ignores changes of the wall clock. To a later process, its times are as good as wall time.
     let now = context.clock.steady();
     let timeout = facts.pool.drain_timeout;
@@ -81,15 +96,20 @@ pub async fn reconcile_nodes(
         outcome.leaving.insert((*name).to_owned(), text);
         let since = counted_from(since, timeout, now, watched);
         steps.push(async move {
-            let drained = workload::drain(client, node, limit, since, now).await;
+            let drained = workload::drain_pass(client, node, limit, since, now).await;
             (*name, drained)
         });
     }
     for (name, drained) in until_deadline(steps, &context.clock).await {
         let text = match drained {
-            Ok(Drained::Waiting(text)) => text,
+            Ok(Some(left)) => {
+                if left.is_held {
+                    outcome.held_drains.push(name.to_owned());
+                }
+                left.why
+            }
             Err(error) => error.to_string(),
-            Ok(Drained::Gone) => {
+            Ok(None) => {
                 outcome.leaving.remove(name);
                 outcome.draining.remove(name);
                 let note = format!("Node {name} is drained and deleted");
@@ -103,7 +123,6 @@ pub async fn reconcile_nodes(
         };
         outcome.leaving.insert(name.to_owned(), text);
     }
-    outcome
 }
 
 /// What the status says about a Node that is not drained before this time.

@@ -101,6 +101,8 @@ pub struct Live {
     pub released: BTreeMap<String, bool>,
     /// Nodes that are being removed, with what each waits for.
     pub leaving: BTreeMap<String, String>,
+    /// Those of them whose drain only a person can end.
+    pub held_drains: Vec<String>,
     /// When the drain of each began.
     pub draining: BTreeMap<String, Timestamp>,
     pub revisions: BTreeMap<String, String>,
@@ -169,6 +171,7 @@ impl Live {
             taken: facts.taken.clone(),
             released: released.chain(requested).collect(),
             leaving: nodes.leaving,
+            held_drains: nodes.held_drains,
             draining: nodes.draining,
             revisions: settled.configs.revisions.clone(),
             next_due: settled.next_due,

@@ -140,10 +140,12 @@ fn conditions(
     if let Progress::Live(live) = progress {
         let changing = status.rollout.iter().flat_map(|rollout| &rollout.machines);
         let changing = changing.filter_map(|one| Some((&one.name, one.message.as_ref()?)));
-        let drains = changing
-            .chain(&live.leaving)
-            .map(|(name, text)| format!("{name}: {text}"));
-        rollout_status::add_held_drain(&mut conditions, drains);
+        let changing = changing.filter(|(name, _)| live.standing.held_drains.contains(name));
+        let leaving = live.leaving.iter();
+        let leaving = leaving.filter(|(name, _)| live.held_drains.contains(name));
+        let held = changing.chain(leaving).next();
+        let message = held.map(|(name, text)| format!("{name}: {text}"));
+        rollout_status::add_held_drain(&mut conditions, message);
     }
     conditions.set_ready(&[MACHINE_CONFIGS_PUBLISHED, TOKENS_VALID, NODES_READY]);
     conditions

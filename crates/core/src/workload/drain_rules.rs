@@ -15,7 +15,6 @@ const STAYS: &str = "seedbed.dev/stays-on-drain";
 /// How long pods that are deleted at the deadline may take to end.
 const LAST_GRACE: SignedDuration = SignedDuration::from_secs(60);
 
-const REFUSED: &str = "may not be evicted";
 /// How the message of a drain begins that only a person can end.
 const HELD: &str =
     "blocked by a PodDisruptionBudget (raise it, or set rollout.onDrainTimeout: Delete)";
@@ -58,24 +57,46 @@ impl DrainLimit {
             && due.is_some_and(|due| now.duration_since(due.0) >= LAST_GRACE)
     }
 
-    /// A message about what a drain waits for. `left` has the state of each pod.
-    pub fn waits_for(self, mut left: Vec<String>, started: Timestamp, now: Timestamp) -> String {
+    /// What a drain waits for. `left` has the state of each pod, and `is_refused` says that one of them may not be evicted.
+    pub fn waits_for(
+        self,
+        mut left: Vec<String>,
+        is_refused: bool,
+        started: Timestamp,
+        now: Timestamp,
+    ) -> Unfinished {
         if self.then == OnDrainTimeout::Delete {
-            return waits_for(left, started, self.timeout);
+            return waits_for(left, started, self.timeout).into();
         }
         left.sort();
         let left = left.join(", ");
-        if left.contains(REFUSED) && phase(started, self.timeout, now) != Phase::Evicting {
-            return format!("{HELD}: {left}");
-        }
-        left
+        let is_held = is_refused && phase(started, self.timeout, now) != Phase::Evicting;
+        let why = if is_held {
+            format!("{HELD}: {left}")
+        } else {
+            left
+        };
+        Unfinished { why, is_held }
     }
 }
 
-/// Whether a message has that of a drain which only a person can end.
+/// A drain, or another step of a machine, that is not done.
 #[doc(hidden)]
-pub fn is_held(message: &str) -> bool {
-    message.contains(HELD)
+#[derive(Debug)]
+pub struct Unfinished {
+    /// What it waits for or what prevents it, for people.
+    pub why: String,
+    /// It is a drain that only a person can end.
+    pub is_held: bool,
+}
+
+impl From<String> for Unfinished {
+    fn from(why: String) -> Self {
+        Self {
+            why,
+            is_held: false,
+        }
+    }
 }
 
 /// The phase of a drain, by the clock.
@@ -123,7 +144,7 @@ pub fn waits_for(mut left: Vec<String>, started: Timestamp, timeout: Duration) -
 
 /// A message that a pod may not be evicted now, with the reason of the API server, such as a PodDisruptionBudget.
 pub fn refused(pod: &str, why: &str) -> String {
-    format!("{pod} {REFUSED}: {}", untrusted(why, 160))
+    format!("{pod} may not be evicted: {}", untrusted(why, 160))
 }
 
 /// Whether this is the API server's mirror of a static pod.
