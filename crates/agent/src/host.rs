@@ -264,18 +264,10 @@ pub(super) fn ctr(arguments: &[&str]) -> Result<String, String> {
     run(Bound::KubeletMilliseconds.time(), &words)
 }
 
-/// The variables with which `curl` and `ctr` reach the internet as containerd does.
-pub(super) fn proxy() -> Vec<(String, String)> {
-    use crate::machine::proxy::{PATH, variables};
-    let all = variables(&std::fs::read_to_string(PATH).unwrap_or_default());
-    let pairs = all.iter().filter_map(|variable| variable.split_once('='));
-    pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
-}
-
 /// Runs a program with a time limit. Returns what it prints.
 pub(super) fn run(limit: Duration, words: &[&str]) -> Result<String, String> {
     let seconds = limit.as_secs_f64().to_string();
-    let done = Command::new("timeout").arg(&seconds).args(words).envs(proxy()).output();
+    let done = Command::new("timeout").arg(&seconds).args(words).envs(program::proxy()).output();
     let done = done.map_err(|error| format!("timeout cannot be started: {error}"))?;
     let said = String::from_utf8_lossy(&done.stderr);
     // `ctr` warns of deprecated features before it names the error.

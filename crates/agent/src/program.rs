@@ -187,7 +187,7 @@ fn published(url: &str) -> Result<String, String> {
 pub(super) fn curl(url: &str) -> Command {
     let limit = Bound::KubeletMilliseconds.time().as_secs().to_string();
     let mut curl = Command::new("curl");
-    curl.envs(super::host::proxy());
+    curl.envs(proxy());
     curl.args(["-fgsSL", "--proto", "=https", "--proto-redir", "=https"]);
     curl.args(["--max-time", &limit, "--url", url]);
     curl.stdin(Stdio::null());
@@ -307,6 +307,14 @@ pub(super) fn discard() -> io::Result<()> {
         [false, false] => Ok(()),
         _ => disk::discard(Path::new(KUBELET)),
     }
+}
+
+/// The variables with which `curl` and `ctr` reach the internet as containerd does.
+pub(super) fn proxy() -> Vec<(String, String)> {
+    use crate::machine::proxy::{PATH, variables};
+    let all = variables(&std::fs::read_to_string(PATH).unwrap_or_default());
+    let pairs = all.iter().filter_map(|variable| variable.split_once('='));
+    pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
 #[cfg(test)]
