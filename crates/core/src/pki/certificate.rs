@@ -6,7 +6,7 @@ use aws_lc_rs::signature::{
     ECDSA_P256_SHA512_ASN1, ECDSA_P384_SHA512_ASN1, ECDSA_P521_SHA256_ASN1, ECDSA_P521_SHA384_ASN1,
     ECDSA_P521_SHA512_ASN1, UnparsedPublicKey,
 };
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use pkcs8::LineEnding;
 use pkcs8::der::{self, pem};
 use rcgen::PublicKeyData;
@@ -23,6 +23,9 @@ use x509_parser::x509::SubjectPublicKeyInfo;
 use super::key::PrivateKey;
 use super::{CertSpec, Usage};
 use crate::bounds::Bound;
+
+/// How far certificates are backdated, so that clocks which are slightly behind accept them (kubeadm's `CertificateBackdate`).
+pub const BACKDATE: SignedDuration = SignedDuration::from_mins(5);
 
 /// A parsed certificate. Alternative names other than DNS names and IP addresses are left out: Seedbed issues none.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -27,6 +27,7 @@ pub mod policy;
 pub mod problem;
 #[doc(hidden)]
 pub mod rotation;
+mod secret_data;
 pub mod secret_names;
 pub mod state;
 

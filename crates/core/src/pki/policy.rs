@@ -9,6 +9,7 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 use sha2::{Digest, Sha256};
 
+pub use super::certificate::BACKDATE;
 use super::problem::{Defect, PkiProblem};
 use super::state::StoredPair;
 use super::{CertSpec, Certificate, authority};
@@ -20,9 +21,6 @@ const NOTICE: SignedDuration = SignedDuration::from_hours(30 * 24);
 const WEEK: SignedDuration = SignedDuration::from_hours(7 * 24);
 
 const YEAR: SignedDuration = SignedDuration::from_hours(365 * 24);
-
-/// How far certificates are backdated, so that clocks which are slightly behind accept them (kubeadm's `CertificateBackdate`).
-pub const BACKDATE: SignedDuration = SignedDuration::from_mins(5);
 
 /// Earliest renewal of a leaf, in thousandths of its validity: two thirds less a twentieth.
 const EARLIEST: i64 = 617;

@@ -15,8 +15,8 @@ use serde::{Deserialize, Serialize};
 
 pub use self::edit::{Edit, EditError, advance, first_encryption_key};
 use super::Ca;
+use super::secret_data::SecretData;
 use super::secret_names::{PRIVATE_KEY, PkiSecret};
-use super::state::SecretData;
 pub use crate::crd::{RotationKey as Key, RotationPhase as Phase};
 use crate::domain::sha256_hex;
 use crate::machine::keys::{EXTENSIONS, Steps};

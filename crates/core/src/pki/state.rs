@@ -17,7 +17,6 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use jiff::Timestamp;
-use k8s_openapi::ByteString;
 use rustls::pki_types::SubjectPublicKeyInfoDer;
 use rustls::pki_types::pem::PemObject;
 use zeroize::Zeroizing;
@@ -37,15 +36,13 @@ use super::certificate::{Certificate, is_public_half};
 use super::inventory::Inventory;
 use super::key::{KeyError, PrivateKey};
 use super::problem::{Defect, PkiProblem};
+pub use super::secret_data::SecretData;
 use super::secret_names::{self, CERTIFICATE, PRIVATE_KEY, VALUE};
 use super::{
     Authority, Ca, CertSpec, ClusterPki, EncryptionKeys, KeyPair, Leaf, MachinePki,
     ServiceAccountKeys, SigningRequest,
 };
 use crate::domain::NodeName;
-
-/// Data of a Secret. Never print it.
-pub type SecretData = BTreeMap<String, ByteString>;
 
 /// The CAs that are stored and sound. Those without a key cannot sign.
 pub type Signers = BTreeMap<Ca, Authority>;

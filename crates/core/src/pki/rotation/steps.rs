@@ -11,8 +11,8 @@ use crate::crd::Certificates;
 use crate::domain::ControlPlane;
 use crate::machine::keys::Steps;
 use crate::manifests::api_server_files::has_own_keys;
+use crate::pki::certificate::BACKDATE;
 use crate::pki::certificate_pins;
-use crate::pki::policy::BACKDATE;
 use crate::pki::secret_names::PkiSecret;
 use crate::pki::state::{PkiState, StoredCa};
 

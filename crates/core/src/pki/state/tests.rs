@@ -1,6 +1,7 @@
 use std::sync::OnceLock;
 use std::time::Duration;
 
+use k8s_openapi::ByteString;
 use proptest::prelude::*;
 use rcgen::{BasicConstraints, CertificateParams, IsCa};
 
