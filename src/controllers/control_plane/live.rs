@@ -4,14 +4,25 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::conditions::Cause;
 use crate::controllers::machine_secrets::plan::Revisions;
-use crate::crd::{AddonStatus, ControlPlane as ControlPlaneObject, VirtualIpStatus};
+use crate::crd::{
+    AddonStatus, ControlPlane as ControlPlaneObject, RotationStatus, VirtualIpStatus,
+};
 use crate::domain::{KubeVersion, Machine, NodeName};
 use crate::machine::KnownRevisions;
+use crate::machine::keys::Steps;
 use crate::objects::names;
 use crate::resolve::control_plane::endpoint::Endpoints;
 use crate::rollout::MachineAnswers;
 use crate::rollout::group::{ApiServerState, GroupMachine, NodeState, Role};
 use crate::workload::{NodeView, Readiness, SystemPods};
+
+/// What the status says of the keys.
+#[derive(Debug, Default)]
+pub struct Followed {
+    pub status: Option<RotationStatus>,
+    /// Set once all machines of the control plane have these steps, which workers then get.
+    pub steps: Option<Steps>,
+}
 
 /// What the machines have answered, and what they should run.
 #[derive(Debug, Default)]
@@ -53,7 +64,7 @@ pub struct Live {
     pub virtual_ip: Option<VirtualIpStatus>,
     /// Set while the endpoint changes: the record for the status, and what that waits for.
     pub endpoints: Option<(Endpoints, Option<Cause>)>,
-    pub keys: super::rotation::Followed,
+    pub keys: Followed,
     /// The row of each addon.
     pub addons: Vec<AddonStatus>,
     /// What applications depend on.

@@ -8,7 +8,7 @@ use kube::api::{Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
-use super::live::Live;
+use super::live::{Followed, Live};
 use super::memory::Context;
 use super::observe::Observed;
 use super::plan::maker;
@@ -19,11 +19,11 @@ use crate::controllers::error::{Error, Stop};
 use crate::controllers::following::{self, Workers};
 use crate::controllers::machine_secrets::plan::Blocked;
 use crate::controllers::owned_secrets::{OwnedSecrets, owner_reference};
-use crate::crd::{EtcdCluster, RotationStatus};
+use crate::crd::EtcdCluster;
 use crate::domain::{ControlPlane, untrusted};
 use crate::kube_ext::call::CallError;
 use crate::kube_ext::read::get;
-use crate::machine::keys::{self, Steps};
+use crate::machine::keys;
 use crate::objects::{kept, names};
 use crate::pki::rotation::steps::Next;
 use crate::pki::rotation::{Edit, Key, Phase, Record, first_encryption_key, secret};
@@ -36,14 +36,6 @@ const NEW_TOKENS: Duration = Duration::from_secs(75);
 const RENEWED_TOKENS: Duration = Duration::from_secs(3600);
 /// How long one reconcile rewrites objects.
 const REWRITING: Duration = Duration::from_secs(10);
-
-/// What the status says of the keys.
-#[derive(Debug, Default)]
-pub struct Followed {
-    pub status: Option<RotationStatus>,
-    /// Set once all machines of the control plane have these steps, which workers then get.
-    pub steps: Option<Steps>,
-}
 
 /// Makes the key with which a running cluster begins to encrypt, if that is due.
 pub async fn begin_encryption(
