@@ -41,6 +41,11 @@ impl Health {
         }
     }
 
+    /// Whether it has begun to shut down since it was last ready. It then refuses new requests.
+    pub fn is_shutting_down(&self) -> bool {
+        self.grace == Some(LONGEST_SHUTDOWN)
+    }
+
     /// Whether to close its connections. Unless one of `all` servers has been ready throughout, that would only add load.
     pub fn loses_clients(&self, all: &[Self], now: Duration) -> bool {
         let is_steady = |other: &Self| {

@@ -115,7 +115,7 @@ impl Servers {
     }
 
     /// Where to send a new connection, in this order, each with the signal to close it. Ready servers take turns. Without any,
-    /// those that answer at all are left, which people need for repairs.
+    /// those that answer at all are left, which people need for repairs. One that shuts down comes last.
     pub fn for_connection(&self) -> Vec<(SocketAddr, CancellationToken)> {
         let mut chosen = self.that(Readiness::is_ready);
         if chosen.is_empty() {
@@ -124,6 +124,7 @@ impl Servers {
         let turn = self.turn.fetch_add(1, Ordering::Relaxed);
         let first = turn.checked_rem(chosen.len()).unwrap_or_default();
         chosen.rotate_left(first);
+        chosen.sort_by_key(|(_, server)| lock(&server.health).is_shutting_down());
         let chosen = chosen.into_iter();
         let with_signal = chosen.map(|(at, server)| (at, lock(&server.connections).clone()));
         with_signal.collect()
@@ -217,5 +218,34 @@ async fn is_off(server: SocketAddr) {
 impl Drop for Server {
     fn drop(&mut self) {
         lock(&self.connections).cancel();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    /// While etcd stalls, its check is the first that fails on every API server.
+    #[tokio::test]
+    async fn a_server_that_shuts_down_gets_no_new_connection_while_etcd_stalls() {
+        let servers = Servers::new([127, 0, 0, 1].into());
+        for (port, before) in [(1, State::ShuttingDown), (2, State::Ready)] {
+            let mut health = Health::default();
+            health.note(before, Duration::ZERO);
+            health.note(State::Failing, PERIOD);
+            let unused = tower_test::mock::pair::<_, http::Response<kube::client::Body>>().0;
+            let server = Server {
+                client: Mutex::new(Client::new(unused, "")),
+                readiness: Mutex::new(Some(Readiness::NotReady("[-]etcd failed".to_owned()))),
+                health: Mutex::new(health),
+                connections: Mutex::default(),
+            };
+            let address = SocketAddr::new(servers.own, port);
+            lock(&servers.listed).1.insert(address, Arc::new(server));
+        }
+        let firsts = [(); 2].map(|()| servers.for_connection()[0].0.port());
+        assert_eq!(firsts, [2, 2]);
     }
 }
