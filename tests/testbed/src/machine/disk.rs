@@ -72,8 +72,9 @@ impl Disk {
         for part in ["root", "upper", "work"] {
             fs::create_dir_all(self.folder.join(part))?;
         }
+        // `volatile` skips fsync. All machines share the host's disk, so one stall of it would stop every etcd member at once.
         let options = format!(
-            "lowerdir={}:{},upperdir={},workdir={}",
+            "volatile,lowerdir={}:{},upperdir={},workdir={}",
             rootfs.node.display(),
             rootfs.base.display(),
             self.folder.join("upper").display(),
