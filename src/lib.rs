@@ -35,6 +35,8 @@ pub mod backup;
 #[doc(hidden)]
 pub mod capsule;
 pub mod cli;
+#[doc(hidden)]
+pub mod context;
 pub mod controllers;
 #[doc(hidden)]
 pub mod deliver;
@@ -50,7 +52,7 @@ pub mod operator;
 mod ops;
 #[doc(hidden)]
 pub mod own_image;
-mod reporter;
+mod report;
 pub mod runtime;
 #[cfg(test)]
 mod tests;
@@ -60,7 +62,6 @@ pub mod workload;
 
 #[doc(inline)]
 pub use seedbed_agent as agent;
-use seedbed_core::report;
 #[doc(inline)]
 pub use seedbed_core::{
     bounds, conditions, crd, domain, machine, machine_config, manifests, membership, objects, pki,

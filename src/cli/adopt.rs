@@ -7,6 +7,7 @@ use clap::Args;
 
 use super::args::SshConfig;
 use super::wrap::plain_for_stdout;
+use crate::context::Context;
 use crate::deliver::Options;
 use crate::ops::adopt::{self, Look, Request};
 #[doc(hidden)]
@@ -79,8 +80,8 @@ pub(super) struct Adopt {
     pub ssh: SshConfig,
 }
 
-pub(super) async fn adopt(args: Adopt, out: &mut impl Write) -> Result<()> {
-    let ssh = args.ssh.open()?;
+pub(super) async fn adopt(context: &Context, args: Adopt, out: &mut impl Write) -> Result<()> {
+    let ssh = args.ssh.open(context)?;
     if args.files.is_empty() {
         let look = Look {
             hosts: &args.hosts,

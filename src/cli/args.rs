@@ -2,15 +2,18 @@
 
 use std::io;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::time::Duration;
 
 use clap::Args;
 
 use super::terminal;
 use crate::backup::Store;
-use crate::deliver::{OpenSsh, Ssh, Transport};
+use crate::context::Context;
+use crate::context::transport::SshOptions;
+use crate::deliver::Ssh;
 use crate::ops::site::Site;
 use crate::ops::{Result, backups, manifest};
+use crate::report::diagnosis::Flags;
 
 // No doc comment: clap would take it for the help of the command.
 #[derive(Args)]
@@ -37,25 +40,21 @@ pub(super) struct SshConfig {
     #[arg(long)]
     ask_sudo_password: bool,
 
-    /// In place of OpenSSH.
-    #[arg(skip)]
-    pub transport: Option<Arc<dyn Transport>>,
+    #[arg(skip = Duration::from_secs(10))]
+    pub connect_timeout: Duration,
 }
 
 impl SshConfig {
-    pub(super) fn open(&self) -> io::Result<Ssh> {
-        Ok(Ssh::new(match &self.transport {
-            Some(given) => Arc::clone(given),
-            None => {
-                let password = self
-                    .ask_sudo_password
-                    .then(|| terminal::ask_secret("Password for sudo:"));
-                Arc::new(OpenSsh::new(
-                    self.ssh_config.as_deref(),
-                    password.transpose()?,
-                )?)
-            }
-        }))
+    pub(super) fn open(&self, context: &Context) -> io::Result<Ssh> {
+        let password = self
+            .ask_sudo_password
+            .then(|| terminal::ask_secret("Password for sudo:"));
+        let options = SshOptions {
+            config: self.ssh_config.as_deref(),
+            sudo_password: password.transpose()?,
+            connect_timeout: self.connect_timeout,
+        };
+        Ok(Ssh::new(context, context.connector.ssh(options)?))
     }
 }
 
@@ -72,9 +71,22 @@ pub(super) struct SiteArgs {
 
 impl SiteArgs {
     /// The cluster that `up` or `adopt` has made from these files.
-    pub(super) fn open(&self, files: &[PathBuf], identity: Option<PathBuf>) -> Result<Site> {
+    pub(super) fn open(
+        &self,
+        context: &Context,
+        files: &[PathBuf],
+        identity: Option<PathBuf>,
+    ) -> Result<Site> {
         let manifest = manifest::as_written(files)?;
-        Site::new(manifest, self.state.clone(), identity, self.ssh.open()?)
+        let flags = Flags {
+            files: files.to_vec(),
+            state: self.state.clone(),
+            identity,
+            ssh_config: self.ssh.ssh_config.clone(),
+            asks_sudo_password: self.ssh.ask_sudo_password,
+            ..Flags::default()
+        };
+        Site::new(manifest, flags, self.ssh.open(context)?)
     }
 }
 

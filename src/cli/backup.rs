@@ -15,9 +15,9 @@ use serde_json::json;
 use super::args::{SiteArgs, SshConfig, StoreArgs};
 use super::reason;
 use super::seed::{self, Owner};
-use super::status::overview::span;
 use super::wrap::plain_for_stdout;
 use crate::backup::{self, Cause, File, LATEST, Manifest, Store};
+use crate::context::Context;
 use crate::controllers::backups::{in_words, why_idle};
 use crate::crd::{ControlPlane, EtcdCluster};
 use crate::deliver::Ssh;
@@ -29,7 +29,7 @@ use crate::ops::inventory::Inventory;
 use crate::ops::wait::{Wait, Waiter};
 use crate::ops::{backups, identity};
 use crate::pki::{Ca, secret_names};
-use crate::runtime::clock::Clock;
+use crate::report::span;
 
 /// Longest wait for the operator to read a change.
 const PASSING_ON: Duration = Duration::from_secs(60);
@@ -122,17 +122,21 @@ struct Chosen {
     ssh: SshConfig,
 }
 
-pub(super) async fn backup(args: Backup, out: &mut impl Write) -> Result<(), Box<dyn Error>> {
+pub(super) async fn backup(
+    context: &Context,
+    args: Backup,
+    out: &mut impl Write,
+) -> Result<(), Box<dyn Error>> {
     let text = match args.action {
-        Action::Now(args) => Box::pin(now(args)).await?,
+        Action::Now(args) => Box::pin(now(context, args)).await?,
         Action::List {
             cluster,
             store,
             ssh,
-        } => list(&open(&cluster, &store, &ssh.open()?).await?).await?,
-        Action::Verify(chosen) => verify(&chosen, &chosen.ssh.open()?).await?,
+        } => list(context, &open(&cluster, &store, &ssh.open(context)?).await?).await?,
+        Action::Verify(chosen) => verify(&chosen, &chosen.ssh.open(context)?).await?,
         Action::Download { chosen, output } => {
-            download(&chosen, &chosen.ssh.open()?, &output).await?
+            download(&chosen, &chosen.ssh.open(context)?, &output).await?
         }
     };
     Ok(writeln!(out, "{}", plain_for_stdout(&text))?)
@@ -170,7 +174,7 @@ async fn open(cluster: &Cluster, args: &StoreArgs, ssh: &Ssh) -> Result<Store, B
     if let Some(store) = args.open(name, namespace, ssh).await? {
         return Ok(store);
     }
-    let (client, namespace, name) = seed::choose(name, namespace).await?;
+    let (client, namespace, name) = seed::choose(&ssh.context, name, namespace).await?;
     let (etcd, inventory) = etcd_cluster(&client, &namespace, &name).await?;
     let (secrets, name) = (
         Api::<Secret>::namespaced(client, &namespace),
@@ -193,19 +197,19 @@ async fn open(cluster: &Cluster, args: &StoreArgs, ssh: &Ssh) -> Result<Store, B
     Ok(store.of(ca.as_ref().and_then(backup::Owner::of)))
 }
 
-async fn now(args: Now) -> Result<String, Box<dyn Error>> {
+async fn now(context: &Context, args: Now) -> Result<String, Box<dyn Error>> {
     let take = async |client: &Client, namespace: &str, name: &str, ssh: &Ssh| match &args.output {
         Some(folder) => take_here(client, (namespace, name), ssh, folder).await,
-        None => request(client, (namespace, name), args.timeout).await,
+        None => request(context, client, (namespace, name), args.timeout).await,
     };
     if !args.files.is_empty() {
-        let site = args.site.open(&args.files, None)?;
+        let site = args.site.open(context, &args.files, None)?;
         let client = site.connect().await?.1.client().await?;
         return take(&client, site.namespace(), site.name(), &site.ssh).await;
     }
     let (client, namespace, name) =
-        seed::choose(args.name.as_deref(), args.namespace.as_deref()).await?;
-    take(&client, &namespace, &name, &args.site.ssh.open()?).await
+        seed::choose(context, args.name.as_deref(), args.namespace.as_deref()).await?;
+    take(&client, &namespace, &name, &args.site.ssh.open(context)?).await
 }
 
 async fn take_here(
@@ -242,6 +246,7 @@ async fn take_here(
 
 /// Has the operator take a backup.
 async fn request(
+    context: &Context,
     client: &Client,
     (namespace, name): (&str, &str),
     timeout: Duration,
@@ -261,7 +266,8 @@ async fn request(
         }
         _ => Ok(()),
     };
-    Waiter::new(name, timeout.min(PASSING_ON))
+    Waiter::new(context, name, timeout.min(PASSING_ON))
+        .diagnosing(client, namespace, name)
         .hint(&hint)
         .until(passed_on)
         .await?;
@@ -294,7 +300,8 @@ async fn request(
         row.filter(|row| asked.is_some() && row.request.as_ref() == asked)
             .ok_or_else(|| Wait::For("the operator to take the backup".to_owned()))
     };
-    let row = Waiter::new(&name, timeout)
+    let row = Waiter::new(context, &name, timeout)
+        .diagnosing(client, namespace, &name)
         .hint(&hint)
         .until(answered)
         .await?;
@@ -315,7 +322,7 @@ async fn request(
     ))
 }
 
-async fn list(store: &Store) -> Result<String, Box<dyn Error>> {
+async fn list(context: &Context, store: &Store) -> Result<String, Box<dyn Error>> {
     let entries = store.entries().await?;
     if entries.is_empty() {
         return Ok(format!("There is no backup in {}.", store.location()));
@@ -323,7 +330,7 @@ async fn list(store: &Store) -> Result<String, Box<dyn Error>> {
     let row = |[name, age, revision, size, version, cause]: [&str; 6]| {
         format!("{name:24}  {age:7}  {revision:>12}  {size:>10}  {version:7}  {cause}")
     };
-    let now = Clock::system().now();
+    let now = context.clock.now();
     let rows = entries.iter().map(|(name, entry)| match entry {
         Ok(manifest) => row([
             &name.to_string(),

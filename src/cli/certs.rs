@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use super::output::{Answer, Output, Text, Title};
 use super::seed::{self, Owner};
+use crate::context::Context;
 use crate::crd::{MachineStatus, NodePool, ServedCertificate};
 use crate::kube_ext::guarded::Guarded;
 use crate::kube_ext::owner::is_controlled_by;
@@ -41,9 +42,13 @@ pub(super) struct Certs {
 }
 
 /// Prints the certificates, the first to expire first.
-pub(super) async fn certs(args: Certs, out: &mut impl Write) -> Result<(), Box<dyn Error>> {
+pub(super) async fn certs(
+    context: &Context,
+    args: Certs,
+    out: &mut impl Write,
+) -> Result<(), Box<dyn Error>> {
     let (client, namespace, name) =
-        seed::choose(args.name.as_deref(), args.namespace.as_deref()).await?;
+        seed::choose(context, args.name.as_deref(), args.namespace.as_deref()).await?;
     let name = &name;
     let found = seed::required_owner(&client, &namespace, name).await?;
     let answer = match found {

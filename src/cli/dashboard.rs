@@ -25,9 +25,11 @@ use maud::Markup;
 use tokio::net::TcpListener;
 
 use self::frame::Frame;
-use super::status::{Reader, StatusError};
 use super::{printable, seed};
+use crate::context::Context;
 use crate::domain::dns_subdomain;
+use crate::ops::observe::{Reader, StatusError};
+use crate::ops::state;
 
 /// No inline script or style runs, nothing comes from elsewhere, and no other site can embed or keep the page.
 const HEADERS: [(HeaderName, &str); 4] = [
@@ -62,9 +64,18 @@ struct Site {
     frame: Frame,
 }
 
-pub(super) async fn dashboard(args: Dashboard, out: &mut impl Write) -> Result<(), Box<dyn Error>> {
-    let (client, namespace) = args.scope.connect(None).await?;
-    let reader = Reader::new(client);
+pub(super) async fn dashboard(
+    context: &Context,
+    args: Dashboard,
+    out: &mut impl Write,
+) -> Result<(), Box<dyn Error>> {
+    let reached = seed::reach(context).await?;
+    let reader = super::status::reader(
+        context,
+        &reached,
+        state::State::of_kubeconfig(context).as_ref(),
+    )?;
+    let namespace = args.scope.namespace(&reader.client, None).await;
     reader.check(namespace.as_deref()).await?;
     let port = args.port;
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await;
@@ -76,7 +87,7 @@ pub(super) async fn dashboard(args: Dashboard, out: &mut impl Write) -> Result<(
     let site = Site {
         reader,
         frame: Frame {
-            server: seed::server().await?,
+            server: reached.server(),
             namespace,
         },
     };

@@ -8,8 +8,8 @@ use kube::Api;
 use super::args::SshConfig;
 use super::inventory::Inventory;
 use super::seed;
+use crate::context::Context;
 use crate::deliver::{Delivery, Options, Target};
-use crate::reporter::{confirm, say};
 
 /// Set up running machines over SSH.
 ///
@@ -44,22 +44,22 @@ pub(super) struct Deliver {
     namespace: Option<String>,
 }
 
-pub(super) async fn deliver(args: Deliver) -> Result<(), Box<dyn Error>> {
+pub(super) async fn deliver(context: &Context, args: Deliver) -> Result<(), Box<dyn Error>> {
     let (client, namespace, name) =
-        seed::choose(args.name.as_deref(), args.namespace.as_deref()).await?;
+        seed::choose(context, args.name.as_deref(), args.namespace.as_deref()).await?;
     let inventory = Inventory::find(&client, &namespace, &name).await?;
     let secrets = Api::namespaced(client, &namespace);
     let mut targets: Vec<Target> = Vec::new();
     for name in &args.machines {
         if targets.iter().all(|target| target.host.name != *name) {
             let host = inventory.host(name)?;
-            targets.push(inventory.awaited_target(&secrets, host).await?);
+            targets.push(inventory.awaited_target(context, &secrets, host).await?);
         }
     }
     for host in inventory.hosts.iter().filter(|_| args.machines.is_empty()) {
         match inventory.target(&secrets, host).await? {
             Some(target) => targets.push(target),
-            None => say(&host.name, "has no machine config, and is left out"),
+            None => context.say(&host.name, "has no machine config, and is left out"),
         }
     }
     if targets.is_empty() {
@@ -70,17 +70,17 @@ pub(super) async fn deliver(args: Deliver) -> Result<(), Box<dyn Error>> {
         .into());
     }
     for Target { host, .. } in &targets {
-        say(&host.name, &format!("ssh {}", host.destination));
+        context.say(&host.name, &format!("ssh {}", host.destination));
     }
-    confirm("Log in to these machines, and become root?", args.yes)?;
-    let ssh = args.ssh.open()?;
+    context.confirm("Log in to these machines, and become root?", args.yes)?;
+    let ssh = args.ssh.open(context)?;
     let delivery = Delivery::check(&ssh, &targets, &args.options).await?;
     if args.check {
         delivery.describe();
         return Ok(());
     }
     for host in delivery.run().await? {
-        inventory.rejoined(&secrets, host).await?;
+        inventory.rejoined(context, &secrets, host).await?;
     }
     Ok(())
 }

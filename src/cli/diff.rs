@@ -20,6 +20,7 @@ use clap::Args;
 use super::machines::{self, Rendered};
 use super::manifest::{self, Manifest, title};
 use super::objects;
+use crate::context::Context;
 use stand_ins::{Secrets, StandIns};
 
 /// Show what a changed manifest changes on machines and in the new cluster.
@@ -63,10 +64,14 @@ pub(super) struct SideError {
 }
 
 /// Prints the differences; the exit code says whether there are any.
-pub(super) async fn diff(args: Diff, out: &mut impl Write) -> Result<ExitCode, Box<dyn Error>> {
+pub(super) async fn diff(
+    context: &Context,
+    args: Diff,
+    out: &mut impl Write,
+) -> Result<ExitCode, Box<dyn Error>> {
     let mut new = manifest::read(&args.manifests.files)?;
     let old = if args.old.is_empty() {
-        seed::read(&mut new, args.namespace).await?
+        seed::read(context, &mut new, args.namespace).await?
     } else {
         manifest::read(&args.old)?
     };

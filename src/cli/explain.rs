@@ -15,7 +15,9 @@ use serde_json::{Value, json};
 
 use super::output::{Answer, Output, Text, Title, Tone};
 use super::seed;
+use crate::context::Context;
 use crate::controllers::etcd_cluster::operation_in_words;
+use crate::controllers::etcd_cluster::plain_reason;
 use crate::crd::{
     ControlPlane, Decision, EtcdCluster, Keyspace, MemberStatus, NOT_OBSERVED, NodePool,
     PendingOperation, RolloutStatus,
@@ -47,11 +49,12 @@ pub(super) struct Explain {
 
 /// Prints the explanation. The exit code is the highest of all objects shown.
 pub(super) async fn explain(
+    context: &Context,
     args: Explain,
     out: &mut impl Write,
 ) -> Result<ExitCode, Box<dyn Error>> {
     let (client, namespace, name) =
-        seed::choose(args.name.as_deref(), args.namespace.as_deref()).await?;
+        seed::choose(context, args.name.as_deref(), args.namespace.as_deref()).await?;
     let name = &name;
     let control_plane: Option<Arc<ControlPlane>> = seed::find(&client, &namespace, name).await?;
     let control_plane = control_plane.as_deref();
@@ -286,7 +289,9 @@ fn decision(decision: &Decision) -> String {
     let held = held.map_or(String::new(), |by| format!(", held by {by}"));
     format!(
         "{}  {}{held}: {}",
-        decision.time, decision.step, decision.because
+        decision.time,
+        decision.step,
+        plain_reason(&decision.because)
     )
 }
 

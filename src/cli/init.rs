@@ -19,12 +19,12 @@ use self::routes::Mirror;
 use self::server::Server;
 use super::args::SshConfig;
 use super::{manifest, objects};
+use crate::context::Context;
 use crate::deliver::{self, Host};
 use crate::domain::KubeVersion;
 use crate::machine_config::script::Needs;
 use crate::ops::apply;
 use crate::ops::identity::{self, Recipient};
-use crate::reporter::say;
 use crate::versions;
 
 /// Print a manifest for servers that you reach with SSH.
@@ -103,7 +103,11 @@ fn version(text: &str) -> Result<KubeVersion, String> {
         .ok_or_else(|| format!("write a release of {}", known()))
 }
 
-pub(super) async fn init(args: Init, out: &mut impl Write) -> Result<(), Box<dyn Error>> {
+pub(super) async fn init(
+    context: &Context,
+    args: Init,
+    out: &mut impl Write,
+) -> Result<(), Box<dyn Error>> {
     let plugin = Plugin::read(&args.cni)?;
     let host = |destination: &String| Host {
         name: destination.clone(),
@@ -112,7 +116,7 @@ pub(super) async fn init(args: Init, out: &mut impl Write) -> Result<(), Box<dyn
         hostname: None,
     };
     let hosts: Vec<Host> = args.hosts.iter().chain(&args.workers).map(host).collect();
-    let (ssh, needs) = (args.ssh.open()?, Needs::default());
+    let (ssh, needs) = (args.ssh.open(context)?, Needs::default());
     let answers = deliver::ask(&ssh, hosts.iter().map(|host| (host, &needs))).await?;
     let servers = hosts.iter().zip(&answers).map(|(host, (_, facts))| Server {
         destination: &host.destination,
@@ -121,7 +125,7 @@ pub(super) async fn init(args: Init, out: &mut impl Write) -> Result<(), Box<dyn
     let servers: Vec<Server<'_>> = servers.collect();
     let newest = || versions::newest_of(*versions::supported_minors().last()?);
     let version = args.kubernetes_version.or_else(newest);
-    let recipients: Vec<String> = identity::or_own(args.recipients)?
+    let recipients: Vec<String> = identity::or_own(context, args.recipients)?
         .iter()
         .map(ToString::to_string)
         .collect();
@@ -130,7 +134,7 @@ pub(super) async fn init(args: Init, out: &mut impl Write) -> Result<(), Box<dyn
         .one("proxy")
         .filter(|url| args.proxy.is_none() && !url.is_empty());
     if found.is_some() {
-        say(
+        context.say(
             servers[0].destination,
             "has a proxy in /etc/environment, which all machines get",
         );
@@ -149,7 +153,7 @@ pub(super) async fn init(args: Init, out: &mut impl Write) -> Result<(), Box<dyn
         control_plane: &servers[..args.hosts.len()],
         workers: &servers[args.hosts.len()..],
     };
-    let text = draft::manifest(&cluster, say)?;
+    let text = draft::manifest(&cluster, |about, text| context.say(about, text))?;
     let mut written = manifest::parse([Ok(("the manifest".to_owned(), text.clone().into()))])?;
     written.default_agent_images();
     objects::resolve(&written)?;

@@ -12,6 +12,7 @@ use kube::config::{AuthInfo, Kubeconfig};
 use kube::{Api, Client};
 
 use super::seed;
+use crate::context::Context;
 use crate::crd::{ControlPlane, NodePool};
 use crate::domain::parse_go_duration;
 use crate::kube_ext::client;
@@ -19,7 +20,6 @@ use crate::kube_ext::read::get_opt;
 use crate::objects::names;
 use crate::pki::state::SecretData;
 use crate::pki::{Ca, certificate_pins, secret_names};
-use crate::runtime::clock::Clock;
 use crate::tokens::format::{KUBEADM_GROUP, Purpose, secret};
 use crate::tokens::issue::issue;
 use crate::workload;
@@ -76,12 +76,13 @@ enum JoinError {
 
 /// Creates the token and prints the command. `hints` gets what a person has to do first.
 pub(super) async fn join_command(
+    context: &Context,
     args: JoinCommand,
     out: &mut impl Write,
     hints: &mut impl Write,
 ) -> Result<(), Box<dyn Error>> {
     let (client, namespace, cluster) =
-        seed::choose(args.name.as_deref(), args.namespace.as_deref()).await?;
+        seed::choose(context, args.name.as_deref(), args.namespace.as_deref()).await?;
     let seed = Seed { client, namespace };
     let object = seed.control_plane(&cluster).await?;
     let files = match args.control_plane {
@@ -100,7 +101,7 @@ pub(super) async fn join_command(
     let (client, server) = administrator(&name, &kubeconfig)?;
 
     let token = issue()?;
-    let now = Clock::system().now();
+    let now = context.clock.now();
     let purpose = Purpose {
         description: "seedbed join-command",
         group: KUBEADM_GROUP,

@@ -8,12 +8,12 @@ use clap::Args;
 use kube::Api;
 
 use super::seed;
+use crate::context::Context;
 use crate::crd::ControlPlane;
 use crate::domain::{parse_go_duration, show};
 use crate::ops::access::{Access, data, signer};
 use crate::pki::issue::issue_user;
 use crate::pki::{Ca, secret_names};
-use crate::runtime::clock::Clock;
 
 /// Bounds of `--ttl`.
 const TTL: [Duration; 2] = [Duration::from_secs(60), Duration::from_secs(8760 * 3600)];
@@ -58,11 +58,12 @@ fn ttl(text: &str) -> Result<Duration, &'static str> {
 }
 
 pub(super) async fn kubeconfig(
+    context: &Context,
     args: Kubeconfig,
     out: &mut impl Write,
 ) -> Result<(), Box<dyn Error>> {
     let (client, namespace, name) =
-        seed::choose(args.name.as_deref(), args.namespace.as_deref()).await?;
+        seed::choose(context, args.name.as_deref(), args.namespace.as_deref()).await?;
     let object = seed::find::<ControlPlane>(&client, &namespace, &name).await?;
     let object = object.ok_or_else(|| {
         let name = show(&name);
@@ -77,7 +78,7 @@ pub(super) async fn kubeconfig(
         let algorithm = certificates
             .and_then(|given| given.key_algorithm)
             .unwrap_or_default();
-        let now = Clock::system().now();
+        let now = context.clock.now();
         access.identity = issue_user((&user, &args.groups), &signer, algorithm, args.ttl, now)?;
         access.user = user;
     }

@@ -6,20 +6,18 @@
 use std::error::Error;
 use std::ffi::OsString;
 use std::io::{self, Write};
-use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::path::Path;
 use std::process::ExitCode;
-use std::rc::Rc;
 use std::sync::Arc;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
-use crate::deliver::Transport;
+use crate::context::Context;
+use crate::deliver::System;
 #[doc(hidden)]
 pub use crate::ops::schema;
 use crate::ops::{input, inventory, machines, manifest, objects, printable, reason, told};
-#[doc(hidden)]
-pub use crate::reporter::Reporter;
+use crate::runtime::clock::Clock;
 use crate::runtime::settings::Settings;
 
 #[doc(hidden)]
@@ -66,10 +64,6 @@ pub struct Cli {
     #[command(flatten)]
     seed: seed::Choice,
 }
-
-// It was both in 0.1.0. Only the transport that tests put in keeps the compiler from seeing that.
-impl UnwindSafe for Cli {}
-impl RefUnwindSafe for Cli {}
 
 #[derive(Subcommand)]
 enum Command {
@@ -123,7 +117,13 @@ impl Command {
 /// Parses the command line and runs the command.
 pub fn run() -> ExitCode {
     let Cli { command, seed } = parse(std::env::args_os().collect());
-    crate::reporter::install(Rc::new(terminal::Terminal::default()));
+    let mut context = Context {
+        connector: Arc::new(System),
+        reporter: Arc::new(terminal::Terminal::default()),
+        clock: Clock::system(),
+        kubeconfig: None,
+        kube_context: None,
+    };
     let failure = match command {
         // Their exit code 1 has another meaning.
         Command::Diff(_) | Command::Status(_) | Command::Explain(_) | Command::Plan(_) => {
@@ -131,8 +131,15 @@ pub fn run() -> ExitCode {
         }
         _ => ExitCode::FAILURE,
     };
-    let chosen = seed.apply(command.refuses_a_choice()).map_err(Into::into);
-    let done = chosen.and_then(|()| carry_out(command));
+    let chosen = seed
+        .apply(&mut context, command.refuses_a_choice())
+        .map_err(Into::into);
+    let done = chosen.and_then(|()| match command {
+        // These start their own runtimes.
+        #[cfg(target_os = "linux")]
+        Command::OnMachine(command) => agent::run(&command).map(|()| ExitCode::SUCCESS),
+        command => block_on(carry_out(&context, command, &mut io::stdout())),
+    });
     match done {
         Ok(code) => code,
         // The reader, such as `head`, has seen enough.
@@ -155,36 +162,16 @@ pub fn run() -> ExitCode {
     }
 }
 
-/// Runs a command that sets up machines over another `transport` than OpenSSH, for tests. Returns its standard output.
+/// Runs a command line in another `context` than this computer, for the simulator.
 #[doc(hidden)]
-pub async fn run_over(
-    transport: Arc<dyn Transport>,
-    reporter: Rc<dyn Reporter>,
+pub async fn run_in(
+    mut context: Context,
     words: &[&str],
-) -> Result<String, Box<dyn Error>> {
-    crate::reporter::install(reporter);
-    let transport = Some(transport);
-    let mut out = Vec::new();
-    match Cli::try_parse_from(words)?.command {
-        Command::Init(mut args) => {
-            args.ssh.transport = transport;
-            init::init(args, &mut out).await?;
-        }
-        Command::Up(mut args) => {
-            args.site.ssh.transport = transport;
-            up::up(args, &mut out).await?;
-        }
-        Command::Adopt(mut args) => {
-            args.ssh.transport = transport;
-            adopt::adopt(args, &mut out).await?;
-        }
-        Command::Restore(mut args) => {
-            args.site.ssh.transport = transport;
-            Box::pin(restore::restore(args, &mut out)).await?;
-        }
-        _ => return Err("this command needs a real seed".into()),
-    }
-    Ok(String::from_utf8(out)?)
+    out: &mut dyn Write,
+) -> Result<ExitCode, Box<dyn Error>> {
+    let Cli { command, seed } = Cli::try_parse_from(words)?;
+    seed.apply(&mut context, command.refuses_a_choice())?;
+    carry_out(&context, command, out).await
 }
 
 fn parse(mut words: Vec<OsString>) -> Cli {
@@ -221,43 +208,51 @@ fn choose_crypto() {
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
 }
 
-fn carry_out(command: Command) -> Result<ExitCode, Box<dyn Error>> {
-    let (out, notes) = (&mut io::stdout(), &mut io::stderr());
+async fn carry_out(
+    context: &Context,
+    command: Command,
+    mut out: &mut dyn Write,
+) -> Result<ExitCode, Box<dyn Error>> {
+    let (out, notes) = (&mut out, &mut io::stderr());
     match command {
-        Command::Diff(args) => return block_on(diff::diff(args, out)),
-        Command::Status(args) => return block_on(status::status(args, out)),
-        Command::Explain(args) => return block_on(explain::explain(args, out)),
-        Command::Plan(args) => return block_on(plan::plan(args, out)),
+        Command::Diff(args) => return Box::pin(diff::diff(context, args, out)).await,
+        Command::Status(args) => return Box::pin(status::status(context, args, out)).await,
+        Command::Explain(args) => return Box::pin(explain::explain(context, args, out)).await,
+        Command::Plan(args) => return Box::pin(plan::plan(context, args, out)).await,
         Command::Operator(settings) => {
-            block_on(async { Ok(crate::operator::run(*settings).await?) })?;
+            if context.kubeconfig.is_some() || context.kube_context.is_some() {
+                crate::kube_ext::kubeconfig::choose(seed::reach(context).await?.config);
+            }
+            Box::pin(crate::operator::run(*settings)).await?;
         }
         #[cfg(target_os = "linux")]
-        Command::OnMachine(command) => agent::run(&command)?,
+        Command::OnMachine(_) => return Err("this command needs a process of its own".into()),
         Command::Crds => crds::print()?,
         Command::Completion(args) => completion::completion(&args, Cli::command(), out)?,
-        Command::Dashboard(args) => block_on(dashboard::dashboard(args, out))?,
-        Command::Report(args) => block_on(report::report(args, out))?,
+        Command::Dashboard(args) => Box::pin(dashboard::dashboard(context, args, out)).await?,
+        Command::Report(args) => Box::pin(report::report(context, args, out)).await?,
         Command::Import(args) => import::import(&args, out, notes)?,
-        Command::Render(args) => render::render(&args, out)?,
-        Command::JoinCommand(args) => block_on(join_command::join_command(args, out, notes))?,
-        Command::Certs(args) => block_on(certs::certs(args, out))?,
-        Command::Reboot(args) => block_on(reboot::reboot(args, out))?,
-        Command::Rotate(args) => block_on(rotate::rotate(args, out))?,
-        Command::Backup(args) => block_on(Box::pin(backup::backup(args, out)))?,
-        Command::Renew(args) => block_on(renew::renew(args, out))?,
-        Command::Move(args) => block_on(move_cluster::move_cluster(args, out))?,
-        Command::Restore(args) => block_on(restore::restore(args, out))?,
-        Command::Init(args) => block_on(init::init(args, out))?,
-        Command::Up(args) => block_on(up::up(args, out))?,
-        Command::Adopt(args) => block_on(adopt::adopt(args, out))?,
-        Command::Deliver(args) => block_on(deliver::deliver(args))?,
-        Command::Reset(args) => block_on(reset::reset(args))?,
-        Command::Kubeconfig(args) => block_on(kubeconfig::kubeconfig(args, out))?,
+        Command::Render(args) => render::render(context, &args, out)?,
+        Command::JoinCommand(args) => {
+            Box::pin(join_command::join_command(context, args, out, notes)).await?
+        }
+        Command::Certs(args) => Box::pin(certs::certs(context, args, out)).await?,
+        Command::Reboot(args) => Box::pin(reboot::reboot(context, args, out)).await?,
+        Command::Rotate(args) => Box::pin(rotate::rotate(context, args, out)).await?,
+        Command::Backup(args) => Box::pin(backup::backup(context, args, out)).await?,
+        Command::Renew(args) => Box::pin(renew::renew(context, args, out)).await?,
+        Command::Move(args) => Box::pin(move_cluster::move_cluster(context, args, out)).await?,
+        Command::Restore(args) => Box::pin(restore::restore(context, args, out)).await?,
+        Command::Init(args) => Box::pin(init::init(context, args, out)).await?,
+        Command::Up(args) => Box::pin(up::up(context, args, out)).await?,
+        Command::Adopt(args) => Box::pin(adopt::adopt(context, args, out)).await?,
+        Command::Deliver(args) => Box::pin(deliver::deliver(context, args)).await?,
+        Command::Reset(args) => Box::pin(reset::reset(context, args)).await?,
+        Command::Kubeconfig(args) => Box::pin(kubeconfig::kubeconfig(context, args, out)).await?,
     }
     Ok(ExitCode::SUCCESS)
 }
 
-/// Runs a command that talks to others.
 fn block_on<T>(
     command: impl Future<Output = Result<T, Box<dyn Error>>>,
 ) -> Result<T, Box<dyn Error>> {

@@ -11,12 +11,12 @@ use super::manifest;
 use super::wrap::plain_for_stdout;
 use crate::backup::LATEST;
 use crate::capsule::Capsule;
+use crate::context::Context;
 use crate::crd::EtcdCluster;
 use crate::ops::identity::{self, Recipient};
 use crate::ops::seed::Seed;
 use crate::ops::transfer::{Source, check, transfer};
 use crate::ops::{Result, stored};
-use crate::reporter::confirm_name;
 
 const FILES: &str = "Manifest whose objects replace the saved ones. The state directory of `seedbed up` needs it. With \
     --from-backup, its spec.backup names the store. The key of a bucket is in its Secret, or in AWS_ACCESS_KEY_ID and \
@@ -89,21 +89,29 @@ pub(super) struct Move {
     ssh: SshConfig,
 }
 
-pub(super) async fn move_cluster(args: Move, out: &mut impl Write) -> Result<()> {
+pub(super) async fn move_cluster(
+    context: &Context,
+    args: Move,
+    out: &mut impl Write,
+) -> Result<()> {
     let name = &args.name;
-    let here = Seed::current(args.namespace.clone()).await?;
+    let here = Seed::current(context, args.namespace.clone()).await?;
     if (args.to_directory.is_some() || args.to_kubeconfig.is_some())
         && let Some(warning) = check::after_restore(here.get(name).await?.as_ref())
     {
-        crate::reporter::say(name, warning);
+        context.say(name, warning);
     }
     let said = if let Some(folder) = &args.to_directory {
         let capsule = here.capsule(name).await?;
-        let path = stored::write(&capsule, folder, &identity::or_own(args.recipients)?)?;
+        let path = stored::write(
+            &capsule,
+            folder,
+            &identity::or_own(context, args.recipients)?,
+        )?;
         format!("{} has the keys and specs of {name}.\n", path.display())
     } else if let Some(kubeconfig) = &args.to_kubeconfig {
         let namespace = args.to_namespace.as_ref().unwrap_or(&here.namespace);
-        let target = Seed::of(kubeconfig, "--to-kubeconfig", namespace)?;
+        let target = Seed::of(context, kubeconfig, "--to-kubeconfig", namespace)?;
         let source = Source {
             seed: &here,
             is_off: args.source_is_off,
@@ -124,7 +132,7 @@ async fn from_stored(args: &Move, mut target: Seed) -> Result<String> {
     let mut capsule = match &args.from_directory {
         Some(folder) => stored::read(folder, name, &identities, given.as_ref())?,
         None => {
-            let ssh = args.ssh.open()?;
+            let ssh = args.ssh.open(&target.context)?;
             let store = args
                 .store
                 .open(Some(name), args.namespace.as_deref(), &ssh)
@@ -159,6 +167,8 @@ async fn from_stored(args: &Move, mut target: Seed) -> Result<String> {
         }
     };
     let warning = format!("This gives {name} to {target}. {risk}");
-    confirm_name(&warning, name, args.source_is_off || args.yes)?;
+    target
+        .context
+        .confirm_name(&warning, name, args.source_is_off || args.yes)?;
     transfer(capsule, None, &target).await
 }

@@ -18,6 +18,7 @@ use terminal_size::{Height, Width, terminal_size_of};
 use super::wrap::{for_stdout, plain_for_stdout};
 use super::{printable, told};
 use crate::domain::is_invisible;
+pub(super) use crate::report::Tone;
 use crate::runtime::clock::Clock;
 use crate::yaml::to_yaml;
 
@@ -30,28 +31,7 @@ const TO_THE_TOP: &str = "\x1b[H";
 const ERASE_REST_OF_LINE: &str = "\x1b[K";
 const ERASE_REST: &str = "\x1b[J";
 
-/// How urgently something needs a person, the most urgent first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub(super) enum Tone {
-    Critical,
-    Warning,
-    Progressing,
-    Healthy,
-}
-
 impl Tone {
-    pub(super) fn of_exit_code(code: u8) -> Self {
-        match code {
-            0 => Self::Healthy,
-            1 => Self::Progressing,
-            _ => Self::Critical,
-        }
-    }
-
-    pub(super) fn needs_a_person(self) -> bool {
-        self <= Self::Warning
-    }
-
     fn style(self) -> Style {
         match self {
             Self::Critical => AnsiColor::Red.on_default().bold(),

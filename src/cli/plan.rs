@@ -29,12 +29,12 @@ use super::manifest::title;
 use super::output::{Answer, Output, Text, Tone};
 use super::seed::{self, Owner};
 use super::{diff, manifest};
+use crate::context::Context;
 use crate::crd::{MachineConfig, NodePool};
 use crate::domain::show;
 use crate::objects::kept::Keyed;
 use crate::resolve::control_plane::Resolved;
 use crate::resolve::fields::newer_programs;
-use crate::runtime::clock::Clock;
 use crate::versions::{KUBELETS_BEHIND, images};
 
 /// Show how a change reaches running machines, and what clients notice.
@@ -74,12 +74,16 @@ pub(super) struct Plan {
 }
 
 /// Prints the plan. The exit code is the highest of all objects shown.
-pub(super) async fn plan(args: Plan, out: &mut impl Write) -> Result<ExitCode, Box<dyn Error>> {
+pub(super) async fn plan(
+    context: &Context,
+    args: Plan,
+    out: &mut impl Write,
+) -> Result<ExitCode, Box<dyn Error>> {
     if !args.files.is_empty() {
-        return args.output.print(&of_manifest(&args).await?, out);
+        return args.output.print(&of_manifest(context, &args).await?, out);
     }
     let (client, namespace, name) =
-        seed::choose(args.name.as_deref(), args.namespace.as_deref()).await?;
+        seed::choose(context, args.name.as_deref(), args.namespace.as_deref()).await?;
     let name = &name;
     let read = async || {
         let owner = seed::owner_of_machines(&client, &namespace, name).await?;
@@ -129,12 +133,12 @@ fn answer(views: &[View]) -> Option<Answer> {
 }
 
 /// How a manifest would change running machines.
-async fn of_manifest(args: &Plan) -> Result<Answer, Box<dyn Error>> {
+async fn of_manifest(context: &Context, args: &Plan) -> Result<Answer, Box<dyn Error>> {
     let mut new = manifest::read(&args.files)?;
     // Reading the seed adds the objects that these need.
     let given = new.names();
-    let old = diff::seed::read(&mut new, args.namespace.clone()).await?;
-    let (name, now) = (&args.name, Clock::system().now());
+    let old = diff::seed::read(context, &mut new, args.namespace.clone()).await?;
+    let (name, now) = (&args.name, context.clock.now());
     let (mut views, mut later) = (Vec::new(), String::new());
     let is_meant =
         |own: String, by_default: bool| name.as_ref().map_or(by_default, |name| *name == own);

@@ -12,11 +12,10 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::seed::{self, Owner};
+use crate::context::Context;
 use crate::crd::{ControlPlane, EtcdCluster, NodePool, RolloutStrategy};
 use crate::domain::rfc3339;
 use crate::kube_ext::guarded::Guarded;
-use crate::reporter::confirm;
-use crate::runtime::clock::Clock;
 
 /// Reboot machines one after another, for example for a new kernel.
 ///
@@ -41,8 +40,12 @@ pub(super) struct Reboot {
 }
 
 /// Requests the reboots, and prints how to follow them.
-pub(super) async fn reboot(args: Reboot, out: &mut impl Write) -> Result<(), Box<dyn Error>> {
-    let after = rfc3339(Clock::system().now());
+pub(super) async fn reboot(
+    context: &Context,
+    args: Reboot,
+    out: &mut impl Write,
+) -> Result<(), Box<dyn Error>> {
+    let after = rfc3339(context.clock.now());
     if args.print {
         writeln!(
             out,
@@ -51,10 +54,10 @@ pub(super) async fn reboot(args: Reboot, out: &mut impl Write) -> Result<(), Box
         return Ok(());
     }
     let (client, namespace, name) =
-        seed::choose(args.name.as_deref(), args.namespace.as_deref()).await?;
+        seed::choose(context, args.name.as_deref(), args.namespace.as_deref()).await?;
     let name = &name;
     let question = format!("Reboot the machines of {namespace}/{name}, one after another?");
-    confirm(&question, args.yes || args.name.is_some())?;
+    context.confirm(&question, args.yes || args.name.is_some())?;
     let target = (&client, namespace.as_str(), name.as_str());
     let kind = match seed::owner_of_machines(&client, &namespace, name).await? {
         Some(Owner::ControlPlane(object)) => {

@@ -19,13 +19,13 @@ use clap::Args;
 use super::machines::{self, Holder, PLACEHOLDER, RenderError, Rendered};
 use super::manifest::{self, Manifest, title};
 use super::objects::{self, Objects};
+use crate::context::Context;
 use crate::domain::{ControlPlane, Workers};
 use crate::machine_config::Contents;
 use crate::ops::pki_folder::PkiFolder;
 use crate::ops::warnings::{KUBELET, of_each_machine, templates, unknown_settings, warnings};
 use crate::own_image;
 use crate::pki::secret_names;
-use crate::runtime::clock::Clock;
 use crate::tokens::Token;
 use crate::yaml::to_block_yaml;
 
@@ -83,7 +83,11 @@ pub(super) struct Render {
 }
 
 /// Renders the objects, and prints what was written.
-pub(super) fn render(args: &Render, out: &mut impl Write) -> Result<(), Box<dyn Error>> {
+pub(super) fn render(
+    context: &Context,
+    args: &Render,
+    out: &mut impl Write,
+) -> Result<(), Box<dyn Error>> {
     let manifest = manifest::read(&args.manifests.files)?;
     let objects = objects::resolve(&manifest)?;
     let Some(path) = &args.output else {
@@ -93,7 +97,7 @@ pub(super) fn render(args: &Render, out: &mut impl Write) -> Result<(), Box<dyn 
     };
     let output = Output::open(path, names(&objects))?;
     let pki_path = args.pki.clone().unwrap_or_else(|| path.join(PKI));
-    let (pki, now) = (PkiFolder::open(&pki_path)?, Clock::system().now());
+    let (pki, now) = (PkiFolder::open(&pki_path)?, context.clock.now());
     let token: Token = PLACEHOLDER.parse()?;
     let of_cas = RefCell::new(BTreeSet::new());
     let keys = |of: Holder<'_>| {

@@ -9,11 +9,11 @@ use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
 
 use super::seed::{self, Owner};
+use crate::context::Context;
 use crate::crd::{ControlPlane, EtcdCluster};
 use crate::domain::rfc3339;
 use crate::kube_ext::guarded::Guarded;
 use crate::objects::names;
-use crate::runtime::clock::Clock;
 
 /// Renew certificates now, while the cluster serves.
 ///
@@ -31,12 +31,16 @@ pub(super) struct Renew {
 }
 
 /// Requests the renewal, and prints how to follow it.
-pub(super) async fn renew(args: Renew, out: &mut impl Write) -> Result<(), Box<dyn Error>> {
+pub(super) async fn renew(
+    context: &Context,
+    args: Renew,
+    out: &mut impl Write,
+) -> Result<(), Box<dyn Error>> {
     let (client, namespace, name) =
-        seed::choose(args.name.as_deref(), args.namespace.as_deref()).await?;
+        seed::choose(context, args.name.as_deref(), args.namespace.as_deref()).await?;
     let name = &name;
     let found = seed::required_owner(&client, &namespace, name).await?;
-    let patch = Patch::Merge(request(&rfc3339(Clock::system().now())));
+    let patch = Patch::Merge(request(&rfc3339(context.clock.now())));
     let parameters = PatchParams::default();
     let (kind, patched) = match found {
         Owner::ControlPlane(object) => {

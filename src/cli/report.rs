@@ -22,11 +22,12 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use self::redact::Redactor;
-use super::status::{Reader, nothing_in};
+use super::status::nothing_in;
 use super::{printable, reason, seed};
+use crate::context::Context;
 use crate::crd::{ControlPlane, EtcdCluster, EtcdRestore, NodePool};
 use crate::kube_ext::guarded::Guarded;
-use crate::runtime::clock::Clock;
+use crate::ops::observe::Reader;
 use crate::yaml::to_yaml;
 
 const MOST_EVENTS: u32 = 5_000;
@@ -55,12 +56,17 @@ pub(super) struct Report {
     output: Option<PathBuf>,
 }
 
-pub(super) async fn report(args: Report, out: &mut impl Write) -> Result<(), Box<dyn Error>> {
-    let (client, namespace) = args.scope.connect(None).await?;
-    let now = Clock::system().now();
+pub(super) async fn report(
+    context: &Context,
+    args: Report,
+    out: &mut impl Write,
+) -> Result<(), Box<dyn Error>> {
+    let client = seed::reach(context).await?.client(context)?;
+    let namespace = args.scope.namespace(&client, None).await;
+    let now = context.clock.now();
     let mut bundle = Bundle::new(client)?;
     bundle
-        .collect(namespace.as_deref(), &args.operator_namespace)
+        .collect(context, namespace.as_deref(), &args.operator_namespace)
         .await?;
     let named = || format!("seedbed-report-{}.tar.gz", now.strftime("%Y%m%dT%H%M%SZ")).into();
     let (path, missing) = (args.output.unwrap_or_else(named), bundle.missing.clone());
@@ -97,10 +103,13 @@ impl Bundle {
     /// Fails only if the control planes cannot be read.
     async fn collect(
         &mut self,
+        context: &Context,
         namespace: Option<&str>,
         of_operator: &str,
     ) -> Result<(), Box<dyn Error>> {
-        let fleet = Reader::new(self.client.clone()).fleet(namespace).await?;
+        let fleet = Reader::new(context, self.client.clone())
+            .fleet(namespace)
+            .await?;
         if fleet.is_empty() {
             self.missing.push(nothing_in(namespace));
         }

@@ -8,11 +8,13 @@ use clap::Args;
 use super::args::SiteArgs;
 use super::seed;
 use super::wrap::plain_for_stdout;
+use crate::context::Context;
 use crate::crd::{RestorePlan, RestoreRole};
 use crate::deliver::Options;
 use crate::ops::rescue::{self, Request};
 use crate::ops::site::Site;
 use crate::ops::{Result, argument, restore};
+use crate::report::diagnosis::Shell;
 
 /// Repair a lost quorum, or go back to a backup.
 ///
@@ -61,9 +63,11 @@ pub(super) struct Restore {
     options: Options,
 }
 
-pub(super) async fn restore(args: Restore, out: &mut impl Write) -> Result<()> {
+pub(super) async fn restore(context: &Context, args: Restore, out: &mut impl Write) -> Result<()> {
     if !args.files.is_empty() {
-        let site = args.site.open(&args.files, args.identity.clone())?;
+        let site = args
+            .site
+            .open(context, &args.files, args.identity.clone())?;
         let request = Request {
             backup: args.backup.as_deref(),
             lost: &args.lost,
@@ -79,8 +83,9 @@ pub(super) async fn restore(args: Restore, out: &mut impl Write) -> Result<()> {
         clap::Error::raw(clap::error::ErrorKind::MissingRequiredArgument, message).exit();
     }
     let (client, namespace, name) =
-        &seed::choose(args.name.as_deref(), args.namespace.as_deref()).await?;
+        &seed::choose(context, args.name.as_deref(), args.namespace.as_deref()).await?;
     let request = restore::Request {
+        context,
         cluster: name,
         backup: args.backup.as_deref().zip(args.identity.as_deref()),
         lost: &args.lost,
@@ -124,8 +129,9 @@ fn rescued(site: &Site, plan: Option<&RestorePlan>) -> String {
             .collect::<Vec<_>>()
             .join(", ")
     });
+    let up = Shell::without_api(&site.flags).up().unwrap_or_default();
     let to_do = [
-        (!off.is_empty()).then(|| format!("Turn on {off} one at a time, and they join by themselves. Or replace them in the manifest, and run seedbed up.")),
+        (!off.is_empty()).then(|| format!("Turn on {off} one at a time, and they join by themselves. Or replace them in the manifest, and run {up}")),
         (!former.is_empty()).then(|| format!("Erase {former} before you turn them on again.")),
         plan.source_time.as_ref().map(|time| format!("Check volumes, load balancers and credentials that have changed since {time}.")),
         site.control_plane.etcd.stacked().map(|etcd| format!("Once you are sure of the result, delete the old data on each server: {}/member.*", etcd.data_dir)),

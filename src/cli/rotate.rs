@@ -9,12 +9,11 @@ use serde_json::json;
 
 use super::args::SiteArgs;
 use super::seed;
+use crate::context::Context;
 use crate::crd::RotationKey;
 use crate::domain::rfc3339;
 use crate::ops::Result;
 use crate::ops::rotate::{self, Place, Request};
-use crate::reporter::confirm;
-use crate::runtime::clock::Clock;
 
 /// Replace the CAs and keys of a cluster, while its applications run.
 ///
@@ -65,11 +64,15 @@ fn keys() -> impl TypedValueParser<Value = RotationKey> {
     })
 }
 
-pub(super) async fn rotate(mut args: Rotate, out: &mut impl Write) -> Result<()> {
+pub(super) async fn rotate(
+    context: &Context,
+    mut args: Rotate,
+    out: &mut impl Write,
+) -> Result<()> {
     args.keys.sort();
     args.keys.dedup();
     let (now, keys) = (
-        rfc3339(Clock::system().now()),
+        rfc3339(context.clock.now()),
         Some(&args.keys).filter(|keys| !keys.is_empty()),
     );
     let (certificates, verb, done) = match args.extend {
@@ -89,23 +92,23 @@ pub(super) async fn rotate(mut args: Rotate, out: &mut impl Write) -> Result<()>
         return Ok(write!(out, "{}", lines.replace("      keys: null\n", ""))?);
     }
     let site = (!args.files.is_empty())
-        .then(|| args.site.open(&args.files, None))
+        .then(|| args.site.open(context, &args.files, None))
         .transpose()?;
     let (place, namespace, name) = match &site {
         Some(site) => {
             let cluster = site.connect().await?.1;
             site.state.lock()?;
-            site.state.add_recipients(&[], &site.manifest)?;
+            site.state.add_recipients(context, &[], &site.manifest)?;
             (
-                Place::Itself(site, cluster),
+                Place::Itself(site, Box::new(cluster)),
                 site.namespace().to_owned(),
                 site.name().to_owned(),
             )
         }
         None => {
             let (client, namespace, name) =
-                seed::choose(args.name.as_deref(), args.namespace.as_deref()).await?;
-            confirm(
+                seed::choose(context, args.name.as_deref(), args.namespace.as_deref()).await?;
+            context.confirm(
                 &format!("{verb} of {namespace}/{name}?"),
                 args.yes || args.name.is_some(),
             )?;
@@ -113,6 +116,7 @@ pub(super) async fn rotate(mut args: Rotate, out: &mut impl Write) -> Result<()>
         }
     };
     let request = Request {
+        context,
         namespace: &namespace,
         name: &name,
         certificates,

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use kube::Client;
 
-use crate::kube_ext::kubeconfig;
+use crate::context::Context;
 pub(super) use crate::ops::connect::*;
 
 // No doc comment: clap would take it for the help of the program.
@@ -23,16 +23,18 @@ pub(super) struct Choice {
 
 impl Choice {
     /// A choice that cannot be used is an error: falling back would send the command to another cluster.
-    pub(super) fn apply(self, refusal: Option<&str>) -> Result<(), String> {
+    pub(super) fn apply(self, context: &mut Context, refusal: Option<&str>) -> Result<(), String> {
         if self.kubeconfig.is_none() && self.context.is_none() {
             return Ok(());
         }
         if let Some(why) = refusal {
             return Err(format!("{why}; leave out --kubeconfig and --context"));
         }
-        let config = load(self.kubeconfig.as_deref(), self.context);
+        let config = load(self.kubeconfig.as_deref(), self.context.clone());
         let fix = |why| format!("{why}; give another --kubeconfig or --context");
-        config.map(kubeconfig::choose).map_err(fix)
+        context.kubeconfig = self.kubeconfig;
+        context.kube_context = self.context;
+        config.map(drop).map_err(fix)
     }
 }
 
@@ -49,18 +51,11 @@ pub(super) struct Scope {
 }
 
 impl Scope {
-    /// A client, and the namespace to look in for the object with this name, or for all. `None`: all of them.
-    pub(super) async fn connect(
-        self,
-        name: Option<&str>,
-    ) -> Result<(Client, Option<String>), ConnectError> {
-        let (client, namespace) = locate(
-            name,
-            self.namespace
-                .as_deref()
-                .or(self.all_namespaces.then_some("")),
-        )
-        .await?;
-        Ok((client, (!self.all_namespaces).then_some(namespace)))
+    /// The namespace to look in for the object with this name, or for all. `None`: all of them.
+    pub(super) async fn namespace(&self, client: &Client, name: Option<&str>) -> Option<String> {
+        if self.all_namespaces {
+            return None;
+        }
+        Some(locate(client, name, self.namespace.as_deref()).await)
     }
 }

@@ -1,35 +1,37 @@
 //! Shows progress and asks questions on standard error.
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, IsTerminal, Read, Write};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use zeroize::Zeroizing;
 
 use super::wrap::for_stderr;
+use crate::context::Reporter;
 use crate::ops::printable;
-use crate::reporter::Reporter;
 
 const LINE: &str = "{spinner} {elapsed:>3} {prefix:.bold}:{msg}";
 /// As wide as what [`LINE`] has before its prefix.
 const MARGIN: &str = "      ";
+/// A step that takes this long gets a line with its time.
+const SLOW_STEP: Duration = Duration::from_secs(15);
 
 #[derive(Default)]
 pub(super) struct Terminal {
     /// Hidden unless standard error is a terminal.
     live: MultiProgress,
     /// By what they are about.
-    lines: RefCell<BTreeMap<String, ProgressBar>>,
+    lines: Mutex<BTreeMap<String, ProgressBar>>,
     /// For a pipe: the last two steps that were written, by what they are about. Waits often alternate between two reasons.
-    written: RefCell<BTreeMap<String, [String; 2]>>,
+    written: Mutex<BTreeMap<String, [String; 2]>>,
 }
 
 impl Terminal {
     /// Whether a pipe gets a line for this step.
     fn is_news(&self, about: &str, step: &str) -> bool {
-        let mut written = self.written.borrow_mut();
+        let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
         let recent = written.entry(about.to_owned()).or_default();
         let is_new = recent.iter().all(|line| line != step);
         if is_new {
@@ -72,7 +74,7 @@ impl Reporter for Terminal {
             }
             return;
         }
-        let mut lines = self.lines.borrow_mut();
+        let mut lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(step) = step else {
             if let Some(line) = lines.remove(about) {
                 line.finish_and_clear();
@@ -106,8 +108,11 @@ impl Reporter for Terminal {
         })
     }
 
-    /// Tests interrupt a debug build after each step in turn: it stops after the first one that a file does not list yet.
-    fn finished(&self, step: &str) -> bool {
+    fn finished(&self, step: &str, took: Duration) -> bool {
+        if took >= SLOW_STEP {
+            self.say("done", &format!("{step} ({} s)", took.as_secs()));
+        }
+        // Tests interrupt a debug build after each step in turn: it stops after the first one that a file does not list yet.
         let file = std::env::var_os("SEEDBED_TEST_STEPS").filter(|_| cfg!(debug_assertions));
         let Some(file) = file else {
             return true;

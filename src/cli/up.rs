@@ -7,6 +7,7 @@ use clap::Args;
 
 use super::args::{Files, SiteArgs};
 use super::wrap::plain_for_stdout;
+use crate::context::Context;
 use crate::deliver::Options;
 use crate::ops::Result;
 use crate::ops::identity::Recipient;
@@ -50,8 +51,10 @@ pub(super) struct Up {
     pub site: SiteArgs,
 }
 
-pub(super) async fn up(args: Up, out: &mut impl Write) -> Result<()> {
-    let site = args.site.open(&args.manifests.files, args.identity)?;
+pub(super) async fn up(context: &Context, args: Up, out: &mut impl Write) -> Result<()> {
+    let site = args
+        .site
+        .open(context, &args.manifests.files, args.identity)?;
     let run = if args.check { Run::Dry } else { Run::Real };
     let request = Request {
         recipients: &args.recipients,

@@ -8,7 +8,6 @@ use ipnet::IpNet;
 
 use super::{Session, SshError};
 use crate::machine_config::script::{Needs, PROGRESS};
-use crate::runtime::clock::Clock;
 
 /// The answers of `facts.sh`, which names them. Most have one value.
 #[derive(Clone, Debug, Default)]
@@ -44,7 +43,7 @@ pub(crate) async fn gather(
     script: &str,
     arguments: &[&str],
 ) -> Result<Facts, SshError> {
-    let clock = Clock::system();
+    let clock = &session.context.clock;
     let before = clock.now().as_second();
     let lines = session.run(script, arguments, &[]).await?;
     let mut facts = Facts::parse(lines.iter().map(String::as_str));

@@ -26,14 +26,14 @@ use zeroize::Zeroizing;
 pub(crate) use self::checks::{Check, READ_ONLY_USR};
 use self::checks::{Finding, Stage};
 use self::facts::Facts;
-pub(crate) use self::openssh::OpenSsh;
+pub(crate) use self::openssh::{System, with_port};
 pub(crate) use self::program::{Program, REPOSITORY, VERSION};
-pub use self::ssh::{Script, SshError, Transport};
 pub(crate) use self::ssh::{Session, Ssh};
+use crate::context::Context;
+pub use crate::context::transport::{Script, SshError, Transport};
 use crate::domain::show;
 use crate::machine::node::REGISTER;
 use crate::machine_config::script::{Identity, Needs, PROGRESS};
-use crate::reporter::{Progress, say};
 
 /// Machines that are asked or set up at the same time. Each takes a process, and the bandwidth of an upload.
 const AT_ONCE: usize = 32;
@@ -205,7 +205,7 @@ impl<'a> Delivery<'a> {
         if !findings.iter().any(is_unknown) {
             findings.extend(delivery.probe(ssh).await);
         }
-        report(&findings, &options.ignore)?;
+        report(&ssh.context, &findings, &options.ignore)?;
         Ok(delivery)
     }
 
@@ -249,7 +249,7 @@ impl<'a> Delivery<'a> {
 
     /// Says what [`Self::run`] would do.
     pub(crate) fn describe(&self) {
-        for (target, _, facts) in &self.machines {
+        for (target, session, facts) in &self.machines {
             let what = match checks::stage(target, facts) {
                 Stage::Done if target.node == NodeState::Missing => {
                     "has no Node, and would join again"
@@ -259,7 +259,7 @@ impl<'a> Delivery<'a> {
                 Stage::Done => "runs, and would get its agent or Seedbed's image",
                 _ => "has passed all checks, and would be set up",
             };
-            say(&target.host.name, what);
+            session.context.say(&target.host.name, what);
         }
     }
 
@@ -274,7 +274,7 @@ impl<'a> Delivery<'a> {
             else {
                 return;
             };
-            let progress = Progress(name);
+            let progress = session.context.progress(name);
             if let Some(program) = &self.program {
                 let _ = run::send(session, &progress, program).await;
             }
@@ -312,7 +312,7 @@ impl<'a> Delivery<'a> {
             moved
                 .map_err(|error| format!("{name}: {error}"))?
                 .iter()
-                .for_each(|line| say(name, line));
+                .for_each(|line| session.context.say(name, line));
         }
         let lacks = target.own_image().is_some_and(|it| !facts.has("image", it));
         let program = self.program.as_ref().filter(|_| lacks);
@@ -334,8 +334,8 @@ impl<'a> Delivery<'a> {
             .await?;
         }
         match (stage, target.node) {
-            (Stage::Done, NodeState::NotReady) => say(name, NOT_READY),
-            _ => say(name, "is set up"),
+            (Stage::Done, NodeState::NotReady) => session.context.say(name, NOT_READY),
+            _ => session.context.say(name, "is set up"),
         }
         Ok(())
     }
@@ -461,12 +461,12 @@ pub(crate) async fn erase(session: &Session, folders: [&str; 2]) -> Result<(), S
 }
 
 /// Prints warnings. Fails for everything else that is not `ignored`.
-fn report(findings: &[Finding], ignored: &[Check]) -> Result<(), DeliverError> {
+fn report(context: &Context, findings: &[Finding], ignored: &[Check]) -> Result<(), DeliverError> {
     let (mut faults, mut may_ignore) = (Vec::<(String, Vec<&str>)>::new(), false);
     for finding in findings {
         let text = finding.to_string();
         if finding.is_warning || finding.check.is_some_and(|check| ignored.contains(&check)) {
-            say(&finding.machine, &format!("warning: {text}"));
+            context.say(&finding.machine, &format!("warning: {text}"));
             continue;
         }
         may_ignore |= finding.check.is_some();

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, Read};
 use std::net::Ipv4Addr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Stdio;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use base64::Engine;
@@ -23,18 +24,19 @@ use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 use zeroize::Zeroizing;
 
-use super::ssh::{LONGEST, Script, SshError, Transport};
+use crate::context::Connector;
+use crate::context::transport::{LONGEST, Script, SshError, SshOptions, Transport};
 use crate::controllers::{Dialer, Network};
 use crate::domain::{HostPort, sha256_hex, shell_word, show, untrusted};
 
 /// The only command line that a login shell gets to see. It is the same in every shell, and its argument is base64.
 const AS_ROOT: &str = "sh -c 's=$(echo \"$1\" | base64 -d); [ \"$(id -u)\" = 0 ] && exec sh -c \"$s\"; \
-                       sudo -n true 2>/dev/null || exit 77; exec sudo -n sh -c \"$s\"' sh";
+                       sudo -n true || exit 77; exec sudo -n sh -c \"$s\"' sh";
 /// The same with sudo's password as the first line of the input. A sudo that does not ask must not pass it on to the script, and
 /// one that refuses it must not take the rest for further attempts.
 const WITH_PASSWORD: &str = "sh -c 's=$(echo \"$1\" | base64 -d); IFS= read -r p; [ \"$(id -u)\" = 0 ] && exec sh -c \"$s\"; \
                              sudo -nk sh -c : 2>/dev/null && exec sudo -n sh -c \"$s\"; \
-                             printf \"%s\\n\" \"$p\" | sudo -Sk sh -c : 2>/dev/null || exit 78; \
+                             printf \"%s\\n\" \"$p\" | sudo -Sk -p \"\" sh -c : || exit 78; \
                              { printf \"%s\\n\" \"$p\"; exec cat; } | sudo -Sk -p \"\" sh -c \"$s\"' sh";
 const NO_ROOT: i32 = 77;
 const WRONG_PASSWORD: i32 = 78;
@@ -64,7 +66,8 @@ const LINE_BYTES: u64 = 4096;
 const PIECE_BYTES: u64 = 256 << 10;
 
 /// Its connections end with it.
-pub(crate) struct OpenSsh {
+struct OpenSsh {
+    connect_timeout: Duration,
     config: Option<PathBuf>,
     sockets: TempDir,
     sudo_password: Option<Zeroizing<String>>,
@@ -79,6 +82,7 @@ type Tunnel = (HostPort, AbortOnDropHandle<()>);
 
 /// What `ssh` needs to use the connection to one machine.
 struct Link {
+    connect_timeout: Duration,
     config: Option<PathBuf>,
     socket: PathBuf,
     destination: String,
@@ -86,32 +90,43 @@ struct Link {
 }
 
 /// `ssh` takes a port only in a URL. An address with several colons has none.
-fn with_port(destination: &str) -> String {
+pub(crate) fn with_port(destination: &str) -> String {
     match destination.split_once(':') {
         Some((_, port)) if port.parse::<u16>().is_ok() => format!("ssh://{destination}"),
         _ => destination.to_owned(),
     }
 }
 
-impl OpenSsh {
-    /// `config` replaces the user's configuration file.
-    pub(crate) fn new(
-        config: Option<&Path>,
-        sudo_password: Option<Zeroizing<String>>,
-    ) -> io::Result<Self> {
-        Ok(Self {
-            config: config.map(Path::to_owned),
+/// The connections of this computer.
+pub(crate) struct System;
+
+impl Connector for System {
+    fn ssh(&self, options: SshOptions<'_>) -> io::Result<Arc<dyn Transport>> {
+        Ok(Arc::new(OpenSsh {
+            connect_timeout: options.connect_timeout,
+            config: options.config.map(PathBuf::from),
             // The path of a socket has to be short.
             sockets: TempDir::with_prefix_in("seedbed-", "/tmp")?,
-            sudo_password,
+            sudo_password: options.sudo_password,
             logins: Semaphore::new(AT_ONCE),
             connected: Mutex::default(),
             tunnels: tokio::sync::Mutex::default(),
-        })
+        }))
     }
 
+    fn client(&self, config: kube::Config) -> kube::Result<kube::Client> {
+        crate::kube_ext::client::patient(config)
+    }
+
+    fn dialer(&self) -> &dyn Dialer {
+        &Network
+    }
+}
+
+impl OpenSsh {
     fn link(&self, destination: &str) -> Link {
         Link {
+            connect_timeout: self.connect_timeout,
             config: self.config.clone(),
             socket: self.sockets.path().join(&sha256_hex(destination)[..16]),
             destination: with_port(destination),
@@ -178,13 +193,17 @@ impl Transport for OpenSsh {
         };
         let all = async { tokio::join!(writing, reading, hearing, child.wait()) };
         let ((), instead, (), status) = timeout(LONGEST, all).await.map_err(|_| SshError::Slow)?;
+        let errors = last_words(&String::from_utf8_lossy(&said));
         let said = instead.clone().unwrap_or_default() + &String::from_utf8_lossy(&said);
         let said = untrusted(said.trim(), 1024);
         match status?.code() {
             Some(0) if instead.is_none() => Ok(()),
-            Some(NO_ROOT) => Err(SshError::NoRoot),
-            Some(WRONG_PASSWORD) => Err(SshError::WrongPassword),
+            Some(NO_ROOT) => Err(SshError::NoRoot(errors)),
+            Some(WRONG_PASSWORD) => Err(SshError::WrongPassword(errors)),
             Some(BROKEN) | None => Err(SshError::Lost(said)),
+            Some(code) if said.is_empty() => Err(SshError::Failed(format!(
+                "the script exited with code {code}"
+            ))),
             Some(_) => Err(SshError::Failed(said)),
         }
     }
@@ -238,10 +257,6 @@ impl Transport for OpenSsh {
         tunnels.insert(key, (local.clone(), AbortOnDropHandle::new(accepting)));
         Ok(local)
     }
-
-    fn dialer(&self) -> &dyn Dialer {
-        &Network
-    }
 }
 
 impl Drop for OpenSsh {
@@ -276,7 +291,8 @@ impl Link {
     }
 
     async fn log_in(&self, may_prompt: bool) -> Result<(), SshError> {
-        let quiet = ["-o", "BatchMode=yes", "-o", "ConnectTimeout=10"];
+        let limit = format!("ConnectTimeout={}", self.connect_timeout.as_secs());
+        let quiet = ["-o", "BatchMode=yes", "-o", &limit];
         let mut ssh = self.command(if may_prompt { &[] } else { &quiet });
         // Not a pipe: the process that keeps the connection would hold that open. Cloud images answer root with a hint.
         let path = self.socket.with_extension("log");
@@ -298,12 +314,10 @@ impl Link {
         {
             return Err(SshError::Prompt);
         }
-        let why = said.lines().find(|line| {
-            !line.trim().is_empty() && !line.starts_with("Warning: Permanently added")
-        });
+        let why = Some(last_words(&said)).filter(|why| !why.is_empty());
         Err(SshError::Connect(
             self.destination.clone(),
-            untrusted(why.unwrap_or("see ssh's error above"), 200),
+            why.unwrap_or_else(|| "see ssh's error above".to_owned()),
         ))
     }
 
@@ -344,6 +358,21 @@ impl Link {
         }
         Ok((child, stdin, stdout))
     }
+}
+
+/// The reason why ssh or sudo has failed. Banners and warnings come before it, and a jump host adds lines after it.
+fn last_words(output: &str) -> String {
+    const NOISE: [&str; 4] = [
+        "Warning: Permanently added",
+        "stdio forwarding failed",
+        "Connection closed by UNKNOWN",
+        "Connection to UNKNOWN",
+    ];
+    let lines = output.lines().map(str::trim);
+    let lines: Vec<&str> = lines
+        .filter(|line| !line.is_empty() && !NOISE.iter().any(|start| line.starts_with(start)))
+        .collect();
+    untrusted(&lines[lines.len().saturating_sub(3)..].join("; "), 600)
 }
 
 fn no_pipes() -> io::Error {
@@ -406,5 +435,20 @@ mod tests {
             skip_greeting(&mut &b"log in as ubuntu\n"[..]).await,
             Err("log in as ubuntu\n".to_owned())
         );
+    }
+
+    #[test]
+    fn the_reason_survives_banners_and_jump_hosts() {
+        let reason = "channel 0: open failed: connect failed: No route to host";
+        let output = format!(
+            "{}{reason}
+stdio forwarding failed
+Connection closed by UNKNOWN port 65535
+",
+            "Authorized use only
+"
+            .repeat(40)
+        );
+        assert!(super::last_words(&output).ends_with(reason));
     }
 }

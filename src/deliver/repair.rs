@@ -11,7 +11,6 @@ use super::{
     bring_image,
 };
 use crate::domain::{KubeVersion, untrusted};
-use crate::reporter::say;
 
 const SCRIPT: &str = include_str!("repair.sh");
 /// In the order in which they depend on each other.
@@ -66,7 +65,10 @@ pub(crate) async fn examine<'a>(ssh: &Ssh, targets: &'a [Target]) -> Vec<Examine
             facts::gather(&session, SCRIPT, &look)
         );
         let (facts, symptoms) = asked
-            .inspect_err(|error| say(&host.name, &format!("warning: cannot check it: {error}")))
+            .inspect_err(|error| {
+                ssh.context
+                    .say(&host.name, &format!("warning: cannot check it: {error}"))
+            })
             .ok()?;
         let is_it = symptoms.one("machine").is_none_or(|name| name == host.name);
         (is_it && stage(target, &facts) == Stage::Done && !symptoms.is("busy")).then_some(
@@ -132,7 +134,7 @@ impl Examined<'_> {
     pub(crate) async fn repair(&mut self, installation: &str) -> Result<(), SshError> {
         let (name, repairs) = (&self.target.host.name, self.repairs());
         for repair in &repairs {
-            say(name, &repair.to_string());
+            self.session.context.say(name, &repair.to_string());
             match repair {
                 Repair::Install(_) => {
                     self.session

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::{Program, Script, Session, SshError, say};
+use super::{Program, Script, Session, SshError};
+use crate::context::Progress;
 use crate::domain::{sha256_hex, untrusted};
-use crate::reporter::Progress;
 
 /// Takes a folder and a SHA-256.
 const HAS: &str = r#"[ ! -e "$1/$2" ] || echo yes"#;
@@ -35,13 +35,13 @@ pub(super) async fn send(
     progress: &Progress<'_>,
     program: &Program,
 ) -> Result<(), SshError> {
-    let (name, place) = (progress.0, [PROGRAMS, &program.sha256]);
-    if patiently(name, async || session.run(HAS, &place, &[]).await)
+    let place = [PROGRAMS, &program.sha256];
+    if patiently(progress, async || session.run(HAS, &place, &[]).await)
         .await?
         .is_empty()
     {
         progress.show("sending Seedbed");
-        patiently(name, async || {
+        patiently(progress, async || {
             session.run(UPLOAD, &place, &program.bytes).await
         })
         .await?;
@@ -58,12 +58,12 @@ pub(super) async fn run(
     argument: &str,
 ) -> Result<(), String> {
     let (hash, mut last) = (sha256_hex(script), VecDeque::new());
-    let progress = Progress(name);
+    let progress = session.context.progress(name);
     let all = async {
         if let Some(program) = program {
             send(session, &progress, program).await?;
         }
-        patiently(name, async || {
+        patiently(&progress, async || {
             session
                 .run(UPLOAD, &[SCRIPTS, &hash], script.as_bytes())
                 .await
@@ -92,7 +92,7 @@ pub(super) async fn run(
                     .filter(|step| *step != "this machine is set up")
                     .inspect(|step| {
                         if NOTES.iter().any(|start| step.starts_with(start)) {
-                            say(name, step);
+                            progress.say(step);
                         } else {
                             progress.show(step);
                         }
@@ -111,7 +111,7 @@ pub(super) async fn run(
                 )
                 .await
         };
-        patiently(name, follow).await
+        patiently(&progress, follow).await
     };
     let done = all.await;
     done.map_err(|error| {
@@ -121,12 +121,14 @@ pub(super) async fn run(
 }
 
 async fn patiently<T>(
-    name: &str,
+    progress: &Progress<'_>,
     mut step: impl AsyncFnMut() -> Result<T, SshError>,
 ) -> Result<T, SshError> {
     for _ in 1..TRIES {
         match step().await {
-            Err(SshError::Lost(why)) => say(name, &format!("connection lost, trying again. {why}")),
+            Err(SshError::Lost(why)) => {
+                progress.say(&format!("connection lost, trying again. {why}"))
+            }
             done => return done,
         }
         sleep(PAUSE).await;

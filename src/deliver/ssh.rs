@@ -4,85 +4,25 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::join_all;
 use futures::stream::BoxStream;
 use kube::Client;
 
 use super::Host;
+use crate::context::Context;
+use crate::context::transport::{Script, SshError, Transport};
 use crate::controllers::{Dialer, Server};
 use crate::domain::HostPort;
 use crate::pki::KeyPair;
-use crate::reporter::show_if_slow;
 use crate::workload::ClientError;
 
-/// How long one script may take, with what it waits for.
-pub(super) const LONGEST: Duration = Duration::from_secs(30 * 60);
 /// Most lines that are kept.
 const LINES: usize = 4096;
 
-/// Why a script has not succeeded.
-#[derive(Debug, thiserror::Error)]
-pub enum SshError {
-    #[error(
-        "ssh.destination {0} is not [user@]host or an alias of your SSH configuration; correct it"
-    )]
-    Destination(String),
-    #[error("cannot run ssh; install OpenSSH's client")]
-    Start(#[from] io::Error),
-    #[error("`ssh {0}` failed: {1}")]
-    Connect(String, String),
-    /// A login would work with a password, or once the user trusts the host.
-    #[error("ssh needs an answer from the user")]
-    Prompt,
-    #[error("the connection is lost: {0}")]
-    Lost(String),
-    #[error("sudo is missing or asks for a password; add --ask-sudo-password, or log in as root")]
-    NoRoot,
-    #[error("sudo refuses the password, or this user; check both, or log in as root")]
-    WrongPassword,
-    #[error("timed out after {} minutes", LONGEST.as_secs() / 60)]
-    Slow,
-    #[error("{0}")]
-    Failed(String),
-}
-
-/// A shell script for root. Only its `input` may be secret.
-#[derive(Clone, Copy)]
-pub struct Script<'a> {
-    pub text: &'a str,
-    pub arguments: &'a [&'a str],
-    pub input: &'a [u8],
-}
-
-/// The way from a command to machines. A connection that breaks is made again.
-#[async_trait]
-pub trait Transport: Send + Sync {
-    /// Logs in. Unless it `may_prompt`, it fails with [`SshError::Prompt`] where the user would have to answer.
-    async fn connect(&self, destination: &str, may_prompt: bool) -> Result<(), SshError>;
-
-    /// Runs a script, and hands over each line of its output as it comes.
-    async fn run(
-        &self,
-        destination: &str,
-        script: Script<'_>,
-        take: &mut (dyn FnMut(String) + Send),
-    ) -> Result<(), SshError>;
-
-    /// The content of a file. It ends early if the file cannot be read, so the caller has to check its size.
-    fn read(&self, destination: &str, path: &str) -> BoxStream<'static, io::Result<Bytes>>;
-
-    /// An address that leads to `to` as the machine reaches it.
-    async fn tunnel(&self, destination: &str, to: &HostPort) -> io::Result<HostPort>;
-
-    /// The way to such addresses, and to machines without SSH.
-    fn dialer(&self) -> &dyn Dialer;
-}
-
 pub(crate) struct Ssh {
+    pub context: Context,
     transport: Arc<dyn Transport>,
     /// By destination. A machine that could not be reached is not tried again, and has the reason.
     logins: RefCell<BTreeMap<String, Result<(), String>>>,
@@ -91,13 +31,15 @@ pub(crate) struct Ssh {
 /// A connection to one machine.
 #[derive(Clone)]
 pub(crate) struct Session {
+    pub context: Context,
     transport: Arc<dyn Transport>,
     destination: String,
 }
 
 impl Ssh {
-    pub(crate) fn new(transport: Arc<dyn Transport>) -> Self {
+    pub(crate) fn new(context: &Context, transport: Arc<dyn Transport>) -> Self {
         Self {
+            context: context.clone(),
             transport,
             logins: RefCell::default(),
         }
@@ -119,7 +61,9 @@ impl Ssh {
         let new = hosts.filter(|host| !self.has_tried(&host.destination));
         let names: BTreeMap<&str, &str> = new.map(|it| (&*it.destination, &*it.name)).collect();
         let logins = names.iter().map(async |(destination, name)| {
-            show_if_slow(name, "waiting for SSH", self.log_in(destination, false)).await
+            self.context
+                .show_if_slow(name, "waiting for SSH", self.log_in(destination, false))
+                .await
         });
         join_all(logins).await;
         for destination in names.keys() {
@@ -142,6 +86,7 @@ impl Ssh {
 
     fn session(&self, destination: &str) -> Session {
         Session {
+            context: self.context.clone(),
             transport: Arc::clone(&self.transport),
             destination: destination.to_owned(),
         }
@@ -165,7 +110,7 @@ impl Ssh {
     }
 
     pub(crate) fn dialer(&self) -> &dyn Dialer {
-        self.transport.dialer()
+        self.context.connector.dialer()
     }
 
     /// A client for the API server or agent `at` an address, whose certificate has this `name`.

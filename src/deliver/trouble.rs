@@ -4,53 +4,27 @@ use futures::future::join_all;
 
 use super::facts::Facts;
 use super::{Host, Ssh};
-use crate::domain::{HostPort, untrusted};
-use crate::reporter::say;
+use crate::domain::HostPort;
 
-/// Why something has not happened yet.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Cause {
-    /// The machine.
-    pub machine: String,
-    pub text: String,
-    /// What the program itself has said last.
-    pub quote: Vec<String>,
-}
-
-impl Cause {
-    pub(crate) fn new<'a>(
-        machine: &str,
-        text: &str,
-        quote: impl IntoIterator<Item = &'a str>,
-    ) -> Self {
-        Self {
-            machine: machine.to_owned(),
-            text: untrusted(text, 600),
-            quote: quote
-                .into_iter()
-                .take(3)
-                .map(|line| untrusted(line, 400))
-                .collect(),
-        }
-    }
-
-    pub(crate) fn lines(&self) -> Vec<String> {
-        let quote = self
-            .quote
-            .iter()
-            .map(|line| format!("{}: > {line}", self.machine));
-        [format!("{}: {}", self.machine, self.text)]
-            .into_iter()
-            .chain(quote)
-            .collect()
-    }
-
-    pub(crate) fn report(&self) {
-        say(&self.machine, &self.text);
-        for line in &self.quote {
-            say(&self.machine, &format!("> {line}"));
-        }
-    }
+/// What a machine reports. A `log` has the last lines of the program.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Symptom {
+    Exits {
+        unit: &'static str,
+        log: Vec<String>,
+    },
+    CannotPull(Vec<String>),
+    Crashes {
+        pod: String,
+        log: Vec<String>,
+    },
+    /// A port gives no answer, although its `owner` listens there. `None`: it is the endpoint.
+    Blocked {
+        owner: Option<String>,
+        at: HostPort,
+    },
+    /// It reaches the server with this name, which was not asked itself.
+    Reaches(String),
 }
 
 /// A port that machines have to reach.
@@ -68,7 +42,12 @@ impl Port {
 
 /// Asks the machines that are connected already, so that nobody is prompted and a dead machine delays nothing. With
 /// `has_api`, what the API tells better is left out.
-pub(crate) async fn causes(ssh: &Ssh, hosts: &[Host], ports: &[Port], has_api: bool) -> Vec<Cause> {
+pub(crate) async fn symptoms(
+    ssh: &Ssh,
+    hosts: &[Host],
+    ports: &[Port],
+    has_api: bool,
+) -> Vec<(String, Symptom)> {
     let arguments: Vec<String> = ports.iter().map(Port::argument).collect();
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let asked = hosts.iter().map(async |host| {
@@ -81,8 +60,8 @@ pub(crate) async fn causes(ssh: &Ssh, hosts: &[Host], ports: &[Port], has_api: b
     judge(&machines, ports, has_api)
 }
 
-fn judge(machines: &[(&str, Facts)], ports: &[Port], has_api: bool) -> Vec<Cause> {
-    let should_answer = |port: &&Port| match &port.machine {
+fn judge(machines: &[(&str, Facts)], ports: &[Port], has_api: bool) -> Vec<(String, Symptom)> {
+    let should_answer = |port: &Port| match &port.machine {
         None => has_api,
         Some(owner) => machines.iter().any(|(name, facts)| {
             // The virtual IP has the API server's port, too.
@@ -90,41 +69,44 @@ fn judge(machines: &[(&str, Facts)], ports: &[Port], has_api: bool) -> Vec<Cause
             name == owner && places.iter().any(|at| facts.has("listens", at))
         }),
     };
-    let mut causes = Vec::new();
+    let mut symptoms = Vec::new();
     for (name, facts) in machines {
+        let mut add = |symptom| symptoms.push(((*name).to_owned(), symptom));
+        let log = |fact| facts.all(fact).map(str::to_owned).collect();
         for unit in ["containerd", "kubelet"]
             .into_iter()
             .filter(|it| facts.is(it))
         {
-            let text = format!("{unit} keeps exiting");
-            causes.push(Cause::new(name, &text, facts.all(unit)));
+            add(Symptom::Exits {
+                unit,
+                log: log(unit),
+            });
         }
-        let pull = facts.one("pull");
-        causes.extend(pull.map(|why| Cause::new(name, "an image cannot be pulled", [why])));
+        if facts.is("pull") {
+            add(Symptom::CannotPull(log("pull")));
+        }
         let crashes = facts.all("crash").filter_map(|line| line.split_once(' '));
         let crashes: Vec<_> = crashes.filter(|_| !has_api).collect();
         for lines in crashes.chunk_by(|a, b| a.0 == b.0).take(8) {
-            let text = format!("pod {} keeps crashing", lines[0].0);
-            causes.push(Cause::new(name, &text, lines.iter().map(|line| line.1)));
+            add(Symptom::Crashes {
+                pod: lines[0].0.to_owned(),
+                log: lines.iter().map(|line| line.1.to_owned()).collect(),
+            });
         }
-        let silent = ports
-            .iter()
-            .filter(|it| facts.has("silent", &it.argument()));
-        for port in silent.filter(should_answer) {
-            let text = match &port.machine {
-                Some(owner) => format!(
-                    "{owner} listens at {}, but does not answer this machine; open that port in the firewalls between them",
-                    port.at
-                ),
-                None => format!(
-                    "the endpoint {} does not answer, although an API server is ready; check the load balancer or virtual IP",
-                    port.at
-                ),
-            };
-            causes.push(Cause::new(name, &text, []));
+        for port in ports {
+            match (port.machine.clone(), facts.has("silent", &port.argument())) {
+                (owner, true) if should_answer(port) => add(Symptom::Blocked {
+                    owner,
+                    at: port.at.clone(),
+                }),
+                (Some(owner), false) if machines.iter().all(|(asked, _)| *asked != owner) => {
+                    add(Symptom::Reaches(owner))
+                }
+                _ => {}
+            }
         }
     }
-    causes
+    symptoms
 }
 
 #[cfg(test)]
@@ -144,11 +126,17 @@ mod tests {
         let found = |of_b: &str, has_api| {
             let a = Facts::parse(["@silent 10.0.0.2 2380", "@silent api 6443"]);
             let causes = judge(&[("a", a), ("b", Facts::parse([of_b]))], &ports, has_api);
-            causes.into_iter().map(|it| it.text).collect::<String>()
+            causes.into_iter().map(|it| it.1).collect::<Vec<_>>()
         };
-        assert_eq!(found("", false), "");
-        assert_eq!(found("@listens 10.0.0.10:2380", false), "");
-        assert!(found("@listens 10.0.0.2:2380", false).starts_with("b listens at 10.0.0.2:2380"));
-        assert!(found("", true).starts_with("the endpoint api:6443"));
+        let blocked = |port: &Port| {
+            [Symptom::Blocked {
+                owner: port.machine.clone(),
+                at: port.at.clone(),
+            }]
+        };
+        assert_eq!(found("", false), []);
+        assert_eq!(found("@listens 10.0.0.10:2380", false), []);
+        assert_eq!(found("@listens 10.0.0.2:2380", false), blocked(&ports[0]));
+        assert_eq!(found("", true), blocked(&ports[1]));
     }
 }

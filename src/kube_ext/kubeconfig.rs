@@ -6,40 +6,36 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::OnceLock;
-use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use futures::future::select_ok;
 use http::Uri;
 use ipnet::IpNet;
 use kube::Config;
-use kube::config::{Cluster, InferConfigError, Kubeconfig};
+use kube::config::{Cluster, InferConfigError, Kubeconfig, NamedCluster};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use tokio::net::TcpStream;
 
 use super::client::server_url;
 
-static CHOSEN: OnceLock<(Config, Vec<Uri>)> = OnceLock::new();
+static CHOSEN: OnceLock<Config> = OnceLock::new();
 
-/// Makes this the answer of [`infer`]. Like `KUBECONFIG`, flags that choose a cluster hold for the whole process.
-pub(crate) fn choose(chosen: (Config, Vec<Uri>)) {
+/// Makes this the answer of [`infer`], for an operator that is given `--kubeconfig` or `--context`.
+pub(crate) fn choose(chosen: Config) {
     CHOSEN.get_or_init(|| chosen);
 }
 
 /// The configuration that was chosen, or that of the current kubeconfig, or else that of the pod.
 pub(crate) async fn infer() -> Result<Config, InferConfigError> {
-    let found = CHOSEN.get().cloned().or_else(|| with_others(&read().ok()?));
-    match found {
-        Some((config, others)) => Ok(reachable(config, others).await),
+    match CHOSEN.get().cloned().or_else(|| config(&read().ok()?)) {
+        Some(config) => Ok(config),
         // kube tries the pod's service account, and says what is wrong with both.
         None => Config::infer().await,
     }
 }
 
-/// The configuration of the current context, and the other servers of its cluster, as Seedbed lists them for `nodeLocal`.
-pub(crate) fn with_others(kubeconfig: &Kubeconfig) -> Option<(Config, Vec<Uri>)> {
+/// The configuration of the current context, and the names and URLs of the servers that Seedbed has listed beside it.
+pub(crate) fn with_others(kubeconfig: &Kubeconfig) -> Option<(Config, Vec<(String, Uri)>)> {
     let current = kubeconfig
         .contexts
         .iter()
@@ -48,34 +44,14 @@ pub(crate) fn with_others(kubeconfig: &Kubeconfig) -> Option<(Config, Vec<Uri>)>
         config(kubeconfig)?,
         format!("{}-", current.context.as_ref()?.cluster),
     );
-    let named = kubeconfig
-        .clusters
-        .iter()
-        .filter(|it| it.name.starts_with(&prefix));
-    let same = named
-        .filter_map(|it| it.cluster.as_ref())
-        .filter(|it| config.root_cert.is_some() && certificate_authorities(it) == config.root_cert);
-    let others = same
-        .filter_map(|it| it.server.as_ref()?.parse().ok())
-        .collect();
-    Some((config, others))
-}
-
-/// Takes one of the `others` if the server of a configuration accepts no connection.
-async fn reachable(mut config: Config, others: Vec<Uri>) -> Config {
-    let listens = async |url: Uri| {
-        let connected = TcpStream::connect(url.authority().ok_or(())?.as_str().to_owned());
-        let connected = tokio::time::timeout(Duration::from_secs(2), connected).await;
-        matches!(connected, Ok(Ok(_))).then_some(url).ok_or(())
+    let other = |named: &NamedCluster| {
+        let cluster = named.cluster.as_ref()?;
+        let name = named.name.strip_prefix(&prefix)?.to_owned();
+        let url = cluster.server.as_ref()?.parse().ok()?;
+        (certificate_authorities(cluster)? == *config.root_cert.as_ref()?).then_some((name, url))
     };
-    if !others.is_empty()
-        && config.proxy_url.is_none()
-        && listens(config.cluster_url.clone()).await.is_err()
-        && let Ok((url, _)) = select_ok(others.into_iter().map(|url| Box::pin(listens(url)))).await
-    {
-        config.cluster_url = url;
-    }
-    config
+    let others = kubeconfig.clusters.iter().filter_map(other).collect();
+    Some((config, others))
 }
 
 /// The files of `$KUBECONFIG` merged as kubectl does, which skips those that are missing and takes an empty context for none.

@@ -8,6 +8,7 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
 use secrecy::ExposeSecret;
 
+use crate::crd::{ControlPlane, Machine};
 use crate::domain::HostPort;
 use crate::manifests::{self, KubeconfigCa, KubeconfigClient};
 use crate::pki::state::{self, SecretData};
@@ -16,7 +17,7 @@ use crate::pki::{KeyPair, secret_names};
 /// What a kubeconfig of Seedbed has. Nothing else is taken from a Secret, whose writer could make kubectl run a program.
 #[derive(Clone)]
 pub(crate) struct Access {
-    cluster: String,
+    pub cluster: String,
     server: String,
     /// Names and URLs of the other servers.
     others: Vec<(String, String)>,
@@ -69,6 +70,24 @@ impl Access {
         access.ok_or_else(|| {
             format!("Secret {name} has no kubeconfig; delete it, and the operator makes a new one")
         })
+    }
+
+    /// With a context for each server, which commands try when the endpoint fails.
+    pub(crate) fn with_servers(&self, object: &ControlPlane) -> Self {
+        let other = |machine: &Machine| {
+            let at = SocketAddr::new(
+                machine.address.parse().ok()?,
+                machine.bind_port.unwrap_or(6443).try_into().ok()?,
+            );
+            Some((
+                format!("{}-{}", self.cluster, machine.name),
+                format!("https://{at}"),
+            ))
+        };
+        Self {
+            others: object.spec.machines.iter().filter_map(other).collect(),
+            ..self.clone()
+        }
     }
 
     /// The servers that the cluster had when this was saved.

@@ -35,9 +35,8 @@ pub(crate) use self::undo::undo;
 use super::Result;
 use super::identity::Recipient;
 use super::manifest::Manifest;
+use crate::context::Context;
 use crate::deliver::{Options, Ssh};
-use crate::reporter::{say, show_if_slow};
-use crate::runtime::clock::Clock;
 
 const COMPARING: &str = "comparing the cluster with the manifest";
 
@@ -75,31 +74,42 @@ pub(crate) async fn look(
     let (machines, mut findings) = (&survey.machines, Findings::default());
     let mut draft = Draft::new(args.name, args.namespace, machines, &stored)?;
     let reviewed = async {
-        draft.fit(Clock::system().now())?;
+        draft.fit(ssh.context.clock.now())?;
         for addon in api::ADDONS {
             draft.spare(addon, workload.as_ref()).await?;
         }
-        examine(&mut draft.manifest()?, &survey, workload.as_ref()).await
+        examine(
+            &ssh.context,
+            &mut draft.manifest()?,
+            &survey,
+            workload.as_ref(),
+        )
+        .await
     };
-    match show_if_slow(args.name, COMPARING, reviewed).await {
+    match ssh
+        .context
+        .show_if_slow(args.name, COMPARING, reviewed)
+        .await
+    {
         Ok(review) => findings = review.findings,
         Err(error) => findings.obstacle("the manifest", super::told(&*error)),
     }
     print(&draft.text()?)?;
     findings.notes.splice(..0, draft.notes);
-    findings.tell()?;
+    findings.tell(&ssh.context)?;
     let next = "nothing was changed. Review the manifest, and then run: seedbed adopt -f FILE";
-    say(args.name, next);
+    ssh.context.say(args.name, next);
     Ok(())
 }
 
 /// Compares a manifest with the machines, and with what the cluster's API says.
 async fn examine(
+    context: &Context,
     manifest: &mut Manifest,
     survey: &Survey,
     workload: Option<&Workload>,
 ) -> Result<Review> {
-    let mut review = Review::new(manifest, &survey.machines, Clock::system().now())?;
+    let mut review = Review::new(manifest, &survey.machines, context.clock.now())?;
     match workload {
         Some(workload) => workload.check(&survey.machines, &mut review).await?,
         None if review.has_expired() => {}

@@ -28,7 +28,6 @@ use crate::machine::backups::{FOLDER, Listing};
 use crate::objects::etcd_cluster::owner;
 use crate::pki::inventory::OperatorIdentity;
 use crate::resolve::backup::resolve;
-use crate::runtime::clock::Clock;
 
 /// The store of the ControlPlane or EtcdCluster `name` in a manifest. `namespace` counts instead of that in the manifest.
 pub(crate) async fn of_manifest(
@@ -185,10 +184,13 @@ pub(crate) async fn take(
     let keys = Keys::of_capsule("the seed".to_owned(), &name, capsule);
     let identity =
         owner(cluster).map_or(OperatorIdentity::EtcdRoot, |_| OperatorIdentity::EtcdClient);
-    let (etcd, mut failures) = (etcd(ssh, keys.client(identity)?), Vec::new());
+    let (etcd, mut failures) = (
+        etcd(ssh, keys.client(identity, ssh.context.clock.now())?),
+        Vec::new(),
+    );
     let recipients = match &cluster.spec.backup {
         Some(spec) => spec.recipients.clone(),
-        None => vec![identity::own()?.to_string()],
+        None => vec![identity::own(&ssh.context)?.to_string()],
     };
     ssh.connect_all(hosts.iter()).await;
     for host in hosts {
@@ -215,7 +217,7 @@ pub(crate) async fn take(
             recipients,
         };
         let backup = Name::new(
-            Clock::system().now(),
+            ssh.context.clock.now(),
             keys.owner().ok_or("the seed has no etcd CA")?,
         );
         if !folder.exists() {

@@ -10,27 +10,51 @@ use seedbed_core::workload::addon::AddonObject;
 use serde_json::Value;
 
 use super::access::Access;
+use super::apply;
 use super::manifest::Manifest;
+use super::observe::{Observed, Reader, probe};
 use super::seed::Run;
 use super::wait::{Wait, Waiter};
-use super::{apply, causes};
 use crate::crd::AddonPolicy;
-use crate::deliver::trouble::Cause;
+use crate::deliver::trouble::{self, Port, Symptom};
 use crate::deliver::{Host, Ssh};
 use crate::domain::{ControlPlane, HostPort};
+use crate::report::diagnosis::{Finding, Flags, Shell, of_probes};
+use crate::report::probes::Probes;
 use crate::workload::{AddonClient, ClientError, Readiness, readyz};
 
 /// How long to wait while nothing changes. Machines may pull images meanwhile.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
-pub(super) const REVOKED: &str = "the cluster has new keys, and no longer accepts this kubeconfig";
+/// How long the API servers have before SSH is tried, too.
+const HEAD_START: Duration = Duration::from_millis(1500);
+
+/// Why no API server is ready.
+pub(crate) enum NoApi {
+    Unready,
+    Revoked,
+    OtherCluster,
+}
+
+impl From<NoApi> for Wait {
+    fn from(why: NoApi) -> Self {
+        match why {
+            NoApi::Unready => Self::For("an API server".to_owned()),
+            NoApi::Revoked => Self::Blocked("the cluster has new keys, and no longer accepts this kubeconfig".to_owned()),
+            NoApi::OtherCluster => Self::Blocked("the machines run another cluster than the one in --state; give the right directory".to_owned()),
+        }
+    }
+}
 
 pub(crate) struct Cluster<'a> {
     pub control_plane: &'a ControlPlane,
-    ssh: &'a Ssh,
+    pub ssh: &'a Ssh,
     hosts: &'a [Host],
     access: Access,
     clients: Vec<Client>,
+    pub flags: Flags,
+    /// This command stops and restarts programs on purpose.
+    pub is_restoring: bool,
 }
 
 impl<'a> Cluster<'a> {
@@ -65,6 +89,8 @@ impl<'a> Cluster<'a> {
             hosts,
             access: access.clone(),
             clients: Vec::new(),
+            flags: Flags::default(),
+            is_restoring: false,
         };
         for old in leaving {
             cluster.clients.push(cluster.client_at(&old)?);
@@ -77,7 +103,7 @@ impl<'a> Cluster<'a> {
                     .clients
                     .push(cluster.client_at(&machine.api_endpoint())?);
             }
-            if cluster.ready().await.is_ok() {
+            if let Ok(Ok(_)) = tokio::time::timeout(HEAD_START, cluster.ready()).await {
                 return Ok(cluster);
             }
             ssh.connect_all(machines().filter_map(|machine| host_of(machine.name.as_str())))
@@ -109,7 +135,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// A client for an API server that is ready now.
-    pub(crate) async fn ready(&self) -> Result<Client, Wait> {
+    pub(crate) async fn ready(&self) -> Result<Client, NoApi> {
         let asked = self
             .clients
             .iter()
@@ -124,13 +150,9 @@ impl<'a> Cluster<'a> {
             is_revoked |= matches!(&answer, Readiness::NotReady(why) if why == "Unauthorized");
         }
         Err(match is_other {
-            _ if is_revoked => Wait::Blocked(REVOKED.to_owned()),
-            true => Wait::Blocked(
-                "the machines run another cluster than the one in --state; give the right directory".to_owned(),
-            ),
-            false => Wait::For(
-                "an API server".to_owned(),
-            ),
+            _ if is_revoked => NoApi::Revoked,
+            true => NoApi::OtherCluster,
+            false => NoApi::Unready,
         })
     }
 
@@ -147,16 +169,58 @@ impl<'a> Cluster<'a> {
         mut step: impl AsyncFnMut(Client) -> Result<T, Wait>,
     ) -> Result<T, String> {
         let attempt = async || step(self.ready().await?).await;
-        let waiter = Waiter::new(about, TIMEOUT);
+        let waiter = Waiter::new(&self.ssh.context, about, TIMEOUT);
         waiter
-            .explained(attempt, async || self.causes().await)
+            .explained(attempt, async |is_overdue| self.findings(is_overdue).await)
             .await
     }
 
-    /// Everything that looks wrong on its machines and with its pods.
-    pub(crate) async fn causes(&self) -> Vec<Cause> {
+    /// What its machines say. Only those are asked that SSH is connected to.
+    pub(crate) async fn symptoms(&self, has_api: bool) -> Vec<(String, Symptom)> {
+        trouble::symptoms(
+            self.ssh,
+            self.hosts,
+            &ports(self.control_plane, has_api),
+            has_api,
+        )
+        .await
+    }
+
+    pub(crate) fn reader(&self, client: Client) -> Reader {
+        Reader {
+            flags: self.flags.clone(),
+            tries_endpoint: true,
+            ..Reader::new(&self.ssh.context, client)
+        }
+    }
+
+    /// The diagnosis for a command that waits. The cluster may have neither an API nor a status yet.
+    pub(crate) async fn findings(&self, is_overdue: bool) -> Vec<Finding> {
+        if self.is_restoring && !is_overdue {
+            return Vec::new();
+        }
         let client = self.ready().await.ok();
-        causes::find(self.control_plane, client.as_ref(), self.ssh, self.hosts).await
+        let mut probes = Probes {
+            symptoms: self.symptoms(client.is_some()).await,
+            ..Probes::default()
+        };
+        if let Some(client) = client {
+            probes.pods = probe::system_pods(&client).await;
+            if let Ok(Some(found)) = self
+                .reader(client)
+                .one(&self.control_plane.name, &self.control_plane.namespace)
+                .await
+            {
+                let probes = Probes {
+                    symptoms: probes.symptoms,
+                    pods: probes.pods,
+                    is_overdue,
+                    ..found.probes
+                };
+                return Observed { probes, ..found }.findings();
+            }
+        }
+        of_probes(&probes, &Shell::without_api(&self.flags))
     }
 
     /// Applies objects on the server's side, in order.
@@ -171,7 +235,7 @@ impl<'a> Cluster<'a> {
         let all = async |client| {
             let mut client = AddonClient::new(client, field_manager);
             while let Some(object) = left.last() {
-                let refused = |why| Wait::Blocked(format!("{object}: {why}"));
+                let refused = |why| Wait::Blocked(format!("{object}: {why}")).at(left.len());
                 let write = client.begin(object, AddonPolicy::OnChange, false).await;
                 write.map_err(refused)?.await.map_err(refused)?;
                 left.pop();
@@ -194,4 +258,29 @@ impl<'a> Cluster<'a> {
         }
         Ok(())
     }
+}
+
+fn ports(control_plane: &ControlPlane, has_api: bool) -> Vec<Port> {
+    let endpoint = control_plane.endpoint.clone();
+    let mut ports = Vec::from_iter(endpoint.map(|at| Port { machine: None, at }));
+    for machine in &control_plane.machines {
+        let api = machine.api_endpoint();
+        let peer = HostPort {
+            port: 2380,
+            ..api.clone()
+        };
+        let agent = control_plane
+            .agent
+            .as_ref()
+            .filter(|_| !has_api)
+            .map(|it| HostPort {
+                port: it.port,
+                ..api.clone()
+            });
+        ports.extend([peer, api].into_iter().chain(agent).map(|at| Port {
+            machine: Some(machine.name.to_string()),
+            at,
+        }));
+    }
+    ports
 }

@@ -4,19 +4,19 @@ use std::collections::BTreeSet;
 use std::error::Error;
 use std::rc::Rc;
 
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Timestamp};
 use kube::{Api, Client, ResourceExt};
 
 use crate::conditions::{READY, STALLED, is_stalled_outside_rollout, is_true};
-use crate::crd::{ControlPlane, MachineConfig, MachineConfigFormat, NodePool};
+use crate::crd::{ControlPlane, NodePool};
 use crate::deliver::{Delivery, Options, Target};
 use crate::ops::cluster::Cluster;
 use crate::ops::inventory::Inventory;
 use crate::ops::manifest::Manifest;
 use crate::ops::proof::Proof;
 use crate::ops::site::Site;
-use crate::ops::wait::{Wait, of_status};
-use crate::runtime::clock::Clock;
+use crate::ops::wait::{Wait, milestone, of_status};
+use crate::report::diagnosis::{is_script, pool_step};
 use crate::workload::{self, CrowdedDns};
 
 /// How long after the start of CoreDNS a command waits for the operator to spread it. A budget or a pause may prevent that.
@@ -184,8 +184,9 @@ async fn is_complete(client: Client, site: &Site, proof: &Proof<'_>) -> Result<(
             );
             return Err(match is_true(&status.conditions, STALLED) {
                 true => Wait::Blocked(text),
-                false => Wait::Because(text),
-            });
+                false => Wait::Because(pool_step(pool).unwrap_or(text)),
+            }
+            .at(milestone(pool)));
         }
         lagging
             .iter()
@@ -193,13 +194,13 @@ async fn is_complete(client: Client, site: &Site, proof: &Proof<'_>) -> Result<(
             .for_each(|host| site.leave_out(host));
     }
     if has_network && object.spec.core_dns.as_ref().and_then(|dns| dns.disabled) != Some(true) {
-        dns_is_ready(&client, &object).await?;
+        dns_is_ready(&client, &object, site.context.clock.now()).await?;
     }
     proof.serves(&client, &object, &pools, has_network).await
 }
 
 /// CoreDNS gets ready only once the network plugin and kube-proxy work, so this also tests those.
-async fn dns_is_ready(client: &Client, object: &ControlPlane) -> Result<(), Wait> {
+async fn dns_is_ready(client: &Client, object: &ControlPlane, now: Timestamp) -> Result<(), Wait> {
     let deployment = workload::core_dns(client).await.ok().flatten();
     if deployment.and_then(|found| found.status?.ready_replicas) < Some(1) {
         return Err(Wait::For("CoreDNS".to_owned()));
@@ -210,13 +211,9 @@ async fn dns_is_ready(client: &Client, object: &ControlPlane) -> Result<(), Wait
         .flatten()
         .filter(|it| it.is_newer_than(&object.metadata));
     match crowded.and_then(|crowded| crowded.pod.creation_timestamp()) {
-        Some(made) if Clock::system().now() < made.0 + SPREADING => {
+        Some(made) if now < made.0 + SPREADING => {
             Err(Wait::For("CoreDNS to run on two machines".to_owned()))
         }
         _ => Ok(()),
     }
-}
-
-pub(crate) fn is_script(config: Option<&MachineConfig>) -> bool {
-    config.and_then(|config| config.format) == Some(MachineConfigFormat::Script)
 }

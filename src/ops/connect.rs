@@ -6,17 +6,20 @@ use std::fmt::Debug;
 use std::path::Path;
 use std::sync::Arc;
 
+use futures::stream::{FuturesUnordered, StreamExt};
 use k8s_openapi::NamespaceResourceScope;
 use kube::api::{ApiResource, DynamicObject, ListParams, ObjectMeta};
 use kube::config::{InferConfigError, Kubeconfig, KubeconfigError};
 use kube::{Api, Client, Resource};
 use serde::de::DeserializeOwned;
 
+use crate::context::Context;
 use crate::crd::{ControlPlane, EtcdCluster, NodePool};
 use crate::domain::show;
 use crate::kube_ext::call::with_causes;
 use crate::kube_ext::guarded::Guarded;
-use crate::kube_ext::{client, kubeconfig};
+use crate::kube_ext::kubeconfig;
+use crate::workload::{Readiness, readyz};
 
 /// A hint for people who have forgotten the namespace.
 const ELSEWHERE: &str = "give --namespace to look in another one";
@@ -45,7 +48,7 @@ impl From<InferConfigError> for ConnectError {
 pub(crate) fn load(
     file: Option<&Path>,
     context: Option<String>,
-) -> Result<(kube::Config, Vec<http::Uri>), String> {
+) -> Result<(kube::Config, Vec<(String, http::Uri)>), String> {
     let read = file.map_or_else(kubeconfig::read, Kubeconfig::read_from);
     let mut read = read.map_err(|error| match error {
         KubeconfigError::ReadConfig(why, file) => {
@@ -92,41 +95,106 @@ impl Unreachable {
     }
 }
 
-/// Host and port of the seed's API server.
-pub(crate) async fn server() -> Result<String, ConnectError> {
-    Ok(server_of(&kubeconfig::infer().await?))
+/// The server of the kubeconfig that a command uses.
+pub(crate) struct Reached {
+    pub config: kube::Config,
+    /// The server of the current context is not ready, so this is another one of the same cluster.
+    pub is_fallback: bool,
+    /// If the kubeconfig lists servers and none is ready: the answer of each, by the name of its machine.
+    pub unready: Vec<(String, Readiness)>,
 }
 
-fn server_of(config: &kube::Config) -> String {
-    let url = &config.cluster_url;
-    let authority = url.authority().map_or("", |authority| authority.as_str());
-    // Without a user and password.
-    authority.rsplit('@').next().unwrap_or_default().to_owned()
+pub(crate) async fn reach(context: &Context) -> Result<Reached, ConnectError> {
+    let (config, others) = match load(context.kubeconfig.as_deref(), context.kube_context.clone()) {
+        Ok(loaded) => loaded,
+        Err(why) if context.kubeconfig.is_some() || context.kube_context.is_some() => {
+            return Err(ConnectError::Config(why));
+        }
+        Err(_) => (kubeconfig::infer().await?, Vec::new()),
+    };
+    let mut reached = Reached {
+        config: config.clone(),
+        is_fallback: false,
+        unready: Vec::new(),
+    };
+    let ask = async |(name, url): (String, http::Uri)| {
+        let mut config = config.clone();
+        config.cluster_url = url.clone();
+        let readiness = match context.connector.client(config) {
+            Ok(client) => readyz(&client).await,
+            Err(error) => Readiness::Unreachable(super::reason(&error)),
+        };
+        (name, url, readiness)
+    };
+    if others.is_empty()
+        || ask((String::new(), config.cluster_url.clone()))
+            .await
+            .2
+            .is_ready()
+    {
+        return Ok(reached);
+    }
+    let mut answers: FuturesUnordered<_> = others.into_iter().map(&ask).collect();
+    while let Some((name, url, readiness)) = answers.next().await {
+        if readiness.is_ready() {
+            reached.config.cluster_url = url;
+            reached.is_fallback = true;
+            reached.unready.clear();
+            break;
+        }
+        reached.unready.push((name, readiness));
+    }
+    reached.unready.sort_by(|a, b| a.0.cmp(&b.0));
+    Ok(reached)
+}
+
+impl Reached {
+    /// Its host and port.
+    pub(crate) fn server(&self) -> String {
+        let authority = self
+            .config
+            .cluster_url
+            .authority()
+            .map_or("", |authority| authority.as_str());
+        // Without a user and password.
+        authority.rsplit('@').next().unwrap_or_default().to_owned()
+    }
+
+    pub(crate) fn client(&self, context: &Context) -> Result<Client, ConnectError> {
+        let server = self.server();
+        let client = context.connector.client(self.config.clone());
+        let client = client.map_err(|error| ConnectError::Client(super::reason(&error)))?;
+        let naming = tower::service_fn(move |request| {
+            let (client, server) = (client.clone(), server.clone());
+            async move {
+                let answer = client.send(request).await;
+                answer.map_err(|error| Unreachable::or_else(server, error))
+            }
+        });
+        Ok(Client::new(naming, &self.config.default_namespace))
+    }
 }
 
 /// A client, and the namespace to look in: the current context's unless one is given.
-pub(crate) async fn connect(namespace: Option<String>) -> Result<(Client, String), ConnectError> {
-    let config = kubeconfig::infer().await?;
-    let namespace = namespace.unwrap_or_else(|| config.default_namespace.clone());
-    let server = server_of(&config);
-    let client = client::patient(config);
-    let client = client.map_err(|error| ConnectError::Client(super::reason(&error)))?;
-    let naming = tower::service_fn(move |request| {
-        let (client, server) = (client.clone(), server.clone());
-        async move {
-            let answer = client.send(request).await;
-            answer.map_err(|error| Unreachable::or_else(server, error))
-        }
-    });
-    Ok((Client::new(naming, &namespace), namespace))
+pub(crate) async fn connect(
+    context: &Context,
+    namespace: Option<String>,
+) -> Result<(Client, String), ConnectError> {
+    let reached = reach(context).await?;
+    Ok((
+        reached.client(context)?,
+        namespace.unwrap_or(reached.config.default_namespace),
+    ))
 }
 
 /// A client, and the namespace and name of the object that a command means. What is left out is taken from the only one that fits.
 pub(crate) async fn choose(
+    context: &Context,
     name: Option<&str>,
     namespace: Option<&str>,
 ) -> Result<(Client, String, String), Box<dyn Error>> {
-    let (client, namespace) = locate(name, namespace).await?;
+    let client = reach(context).await?.client(context)?;
+    let namespace = locate(&client, name, namespace).await;
     if let Some(name) = name {
         return Ok((client, namespace, name.to_owned()));
     }
@@ -136,24 +204,21 @@ pub(crate) async fn choose(
     }
 }
 
-/// As [`connect`]. If neither the user nor the context has chosen a namespace, it is the only one with a cluster, or with an object of
-/// this `name`.
-pub(crate) async fn locate(
-    name: Option<&str>,
-    namespace: Option<&str>,
-) -> Result<(Client, String), ConnectError> {
-    let (client, usual) = connect(namespace.map(str::to_owned)).await?;
+/// The namespace to look in. If neither the user nor the context has chosen one, it is the only one with a cluster, or with an
+/// object of this `name`.
+pub(crate) async fn locate(client: &Client, name: Option<&str>, namespace: Option<&str>) -> String {
+    let usual = namespace.unwrap_or(client.default_namespace()).to_owned();
     if namespace.is_some() || usual != "default" {
-        return Ok((client, usual));
+        return usual;
     }
     // Whoever may not list all namespaces gets the error of the next request.
-    let found = matching(&client, None, name).await.unwrap_or_default();
+    let found = matching(client, None, name).await.unwrap_or_default();
     let mut namespaces: BTreeSet<String> = found
         .into_iter()
         .filter_map(|object| object.namespace)
         .collect();
     let only = namespaces.pop_first().filter(|_| namespaces.is_empty());
-    Ok((client, only.unwrap_or(usual)))
+    only.unwrap_or(usual)
 }
 
 /// The ControlPlanes with this name or with any, or else such EtcdClusters, or else the NodePools with this name.

@@ -14,7 +14,7 @@ use super::files::{private_folder, write_file};
 use super::{Result, input};
 use crate::backup::Identities;
 use crate::bounds::Bound;
-use crate::reporter::say;
+use crate::context::Context;
 
 pub(crate) type Recipient = age::x25519::Recipient;
 
@@ -48,7 +48,7 @@ pub(crate) fn existing() -> Result<Option<Recipient>> {
 }
 
 /// The same, but makes the identity if it is missing.
-pub(crate) fn own() -> Result<Recipient> {
+pub(crate) fn own(context: &Context) -> Result<Recipient> {
     if let Some(recipient) = existing()? {
         return Ok(recipient);
     }
@@ -56,7 +56,7 @@ pub(crate) fn own() -> Result<Recipient> {
     let text = Zeroizing::new(format!("{}\n", identity.to_string().expose_secret()));
     private_folder(&path.with_file_name(""))?;
     write_file(&path, 0o600, text.as_bytes())?;
-    say(
+    context.say(
         "seedbed",
         &format!(
             "{} is new, and decrypts the cluster's keys and backups; back it up",
@@ -67,9 +67,9 @@ pub(crate) fn own() -> Result<Recipient> {
 }
 
 /// The `given` recipients, or else the user's own.
-pub(crate) fn or_own(given: Vec<Recipient>) -> Result<Vec<Recipient>> {
+pub(crate) fn or_own(context: &Context, given: Vec<Recipient>) -> Result<Vec<Recipient>> {
     Ok(if given.is_empty() {
-        vec![own()?]
+        vec![own(context)?]
     } else {
         given
     })

@@ -13,6 +13,7 @@ use super::connect::{self, Owner};
 use super::manifest::{Manifest, title};
 use super::network;
 use super::wait::{Wait, Waiter};
+use crate::context::Context;
 use crate::crd::{self, ControlPlane, EtcdCluster, NodePool};
 use crate::deliver::{Host, Network, NodeState, Target};
 use crate::domain::show;
@@ -268,24 +269,30 @@ impl Inventory {
     }
 
     /// Waits until a worker has its Node again.
-    pub(crate) async fn rejoined(&self, api: &Api<Secret>, host: &Host) -> Result<(), String> {
+    pub(crate) async fn rejoined(
+        &self,
+        context: &Context,
+        api: &Api<Secret>,
+        host: &Host,
+    ) -> Result<(), String> {
         let has_joined = async || {
             let secret = self.secret(api, host).await.map_err(Wait::Because)?;
             secret
                 .filter(|secret| !has_token(secret))
                 .ok_or_else(|| Wait::For("its Node".to_owned()))
         };
-        Waiter::new(&host.name, PUBLICATION)
+        Waiter::new(context, &host.name, PUBLICATION)
             .hint("Run this again, in case its token has changed, or see journalctl -u kubelet there.")
             .until(has_joined)
             .await?;
-        crate::reporter::say(&host.name, "has joined");
+        context.say(&host.name, "has joined");
         Ok(())
     }
 
     /// The same for a machine that is to serve, whose machine config may be on its way.
     pub(crate) async fn awaited_target(
         &self,
+        context: &Context,
         api: &Api<Secret>,
         host: &Host,
     ) -> Result<Target, String> {
@@ -297,7 +304,7 @@ impl Inventory {
             "It is a spare or released, or {} is held up; see seedbed status {}",
             self.title, self.arguments
         );
-        Waiter::new(&host.name, PUBLICATION)
+        Waiter::new(context, &host.name, PUBLICATION)
             .hint(&hint)
             .until(published)
             .await

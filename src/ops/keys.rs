@@ -20,7 +20,6 @@ use crate::pki::issue::issue_leaf;
 use crate::pki::rotation::{self, Key, Phase, Record};
 use crate::pki::state::{PkiState, SecretData, Secrets};
 use crate::pki::{Ca, KeyPair, secret_names};
-use crate::runtime::clock::Clock;
 
 /// Of the certificates that a command signs for itself.
 const VALIDITY: Duration = Duration::from_hours(4);
@@ -120,9 +119,13 @@ impl Keys {
     }
 
     /// Credentials like the operator's, which need no role.
-    pub(crate) fn client(&self, identity: OperatorIdentity) -> Result<Access> {
+    pub(crate) fn client(
+        &self,
+        identity: OperatorIdentity,
+        now: jiff::Timestamp,
+    ) -> Result<Access> {
         let spec = operator_client(identity);
-        let (ca, now) = (self.signer(spec.signer)?, Clock::system().now());
+        let ca = self.signer(spec.signer)?;
         let own = issue_leaf(&spec, &ca, KeyAlgorithm::EcdsaP256, VALIDITY, now)?;
         Ok(Access::of(&ca.certificate_pem, &own))
     }

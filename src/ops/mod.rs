@@ -1,20 +1,20 @@
-//! What commands do, without their flags or their output. They report through `reporter`, and reach machines through `deliver`.
+//! What commands do, without their flags or their output. They report through the `Context`, and reach machines through `deliver`.
 //!
 //! `up`, `adopt`, `transfer`, `restore` and `rescue` are lists of steps that can be repeated. They share the rest: `manifest`, `objects` and `machines`
 //! read, resolve and render files. `connect` and `seed` reach a seed, and `cluster` the one that a `site` describes. `state` and
 //! `stored` are what stays on this computer, `identity` opens that, and `keys` signs an `access` with it. `backups` finds and takes
 //! those, `operator` installs Seedbed, `apply` writes a manifest, `network` says what its machines have to reach,
-//! `completion` sets up the machines that it asks for, and `wait` waits.
+//! `completion` sets up the machines that it asks for, `wait` waits, and `observe` gathers facts for the diagnosis.
 
 pub(crate) mod access;
 pub(crate) mod adopt;
 pub(crate) mod apply;
 pub(crate) mod backups;
-mod causes;
 pub(crate) mod cluster;
 pub(crate) mod completion;
 pub(crate) mod connect;
 pub(crate) mod files;
+mod full_etcd;
 pub(crate) mod identity;
 pub(crate) mod import;
 pub(crate) mod input;
@@ -24,11 +24,12 @@ pub(crate) mod machines;
 pub(crate) mod manifest;
 pub(crate) mod network;
 pub(crate) mod objects;
+pub(crate) mod observe;
 pub(crate) mod operator;
 pub(crate) mod pki_folder;
 mod proof;
-pub(crate) mod protection;
 pub(crate) mod rescue;
+pub(crate) mod reset;
 pub(crate) mod restore;
 pub(crate) mod rotate;
 pub mod schema;
@@ -36,6 +37,7 @@ pub(crate) mod seed;
 pub(crate) mod site;
 mod source;
 pub(crate) mod state;
+mod steps;
 pub(crate) mod stored;
 pub(crate) mod transfer;
 pub(crate) mod up;

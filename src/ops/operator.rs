@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use jiff::Timestamp;
 
+pub(crate) use super::observe::operator::{NAMESPACE, RELEASE};
 use crate::crd::{self, all_crds};
 use crate::deliver::Program;
 use crate::domain::{ControlPlane, HostPort, elements};
@@ -21,15 +22,11 @@ use crate::ops::cluster::Cluster;
 use crate::ops::files::FileError;
 use crate::ops::state::State;
 use crate::ops::wait::Wait;
-use crate::reporter::say;
 use crate::resolve::control_plane::endpoint::{Endpoints, for_nodes};
 use crate::runtime::own_cluster::OwnCluster;
 use crate::workload::restarts::has_no_old_pods;
 use crate::yaml;
 
-/// Name and namespace of the Helm release.
-pub(crate) const RELEASE: &str = "seedbed";
-pub(crate) const NAMESPACE: &str = "seedbed-system";
 const VERSION: &str = "app.kubernetes.io/version";
 
 /// On the namespace: the time of the commit that the operator was built from.
@@ -185,7 +182,7 @@ impl<'a> Operator<'a> {
                 .and_then(|time| time.parse().ok());
             let version = installed.labels().get(VERSION).map_or("", String::as_str);
             if let Some(why) = newer(version, committed, self.program.committed) {
-                say(RELEASE, &why);
+                cluster.ssh.context.say(RELEASE, &why);
                 return Ok(Installed::Kept);
             }
             Ok(if settings(&json!(installed)) == settings(&wanted) {
@@ -207,7 +204,10 @@ impl<'a> Operator<'a> {
         cluster: &Cluster<'_>,
         state: &State,
     ) -> Result<(), Box<dyn Error>> {
-        say(RELEASE, &format!("installing {}", self.program.image));
+        cluster
+            .ssh
+            .context
+            .say(RELEASE, &format!("installing {}", self.program.image));
         self.save_values(state)?;
         let namespace = |name: &str, labels: Value| json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels}});
         // Its pods are in the machines' network.

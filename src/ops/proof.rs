@@ -77,7 +77,7 @@ struct Joined<'a> {
 
 impl<'a> Proof<'a> {
     pub(super) fn new(site: &'a Site, cluster: &'a Cluster<'a>) -> Self {
-        let clock = Clock::system();
+        let clock = site.context.clock.clone();
         Self {
             site,
             cluster,

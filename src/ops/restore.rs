@@ -10,9 +10,10 @@ use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::connect::{self, Owner};
-use super::wait::{Wait, Waiter};
+use super::wait::{Wait, Waiter, milestone};
 use super::{Result, identity, reason};
 use crate::conditions::READY;
+use crate::context::Context;
 use crate::controllers::etcd_restore::DEADLINE;
 use crate::controllers::self_hosted::is_self_hosted;
 use crate::crd::{
@@ -21,10 +22,9 @@ use crate::crd::{
 };
 use crate::kube_ext::read::{get, get_opt, list};
 use crate::objects::names::ANNOTATION_APPROVE;
-use crate::reporter::{confirm_name, say};
-use crate::runtime::clock::Clock;
 
 pub(crate) struct Request<'a> {
+    pub context: &'a Context,
     /// A ControlPlane, or else an EtcdCluster.
     pub cluster: &'a str,
     /// Its name, and the file with its identity.
@@ -49,7 +49,7 @@ pub(crate) async fn restore(
         .iter()
         .filter(|one| one.spec.cluster_ref.name == request.cluster);
     let name = if let Some(begun) = own.clone().find(|one| one.phase().is_under_way()) {
-        say(
+        request.context.say(
             request.cluster,
             &format!("EtcdRestore {} is under way", begun.name_any()),
         );
@@ -70,10 +70,11 @@ pub(crate) async fn restore(
         let restore = get(&api, &name).await?;
         match restore.phase() {
             RestorePhase::Completed => Ok(restore.status.unwrap_or_default().to_do),
-            _ => Err(Wait::Because(message(&restore))),
+            _ => Err(Wait::Because(message(&restore)).at(milestone(&restore))),
         }
     };
-    Ok(Waiter::new(request.cluster, DEADLINE)
+    Ok(Waiter::new(request.context, request.cluster, DEADLINE)
+        .diagnosing(client, namespace, request.cluster)
         .until(has_completed)
         .await?)
 }
@@ -147,7 +148,7 @@ async fn create(request: &Request<'_>, client: &Client, namespace: &str) -> Resu
         .backup
         .map(|(_, file)| identity::text(file))
         .transpose()?;
-    let now = Clock::system().now().strftime("%Y%m%d-%H%M%S");
+    let now = request.context.clock.now().strftime("%Y%m%d-%H%M%S");
     let name = format!("{}-{now}", request.cluster);
     let secret_name = format!("{name}.identity");
     let backup = request.backup.map(|(name, _)| RestoredBackup {
@@ -215,12 +216,14 @@ async fn approve(
             _ => Ok(None),
         }
     };
-    while let Some(plan) = Waiter::new(request.cluster, DEADLINE)
+    while let Some(plan) = Waiter::new(request.context, request.cluster, DEADLINE)
         .until(proposed)
         .await?
     {
         show(&plan)?;
-        confirm_name("", request.cluster, request.has_agreed)?;
+        request
+            .context
+            .confirm_name("", request.cluster, request.has_agreed)?;
         let patch =
             Patch::Merge(json!({"metadata": {"annotations": {ANNOTATION_APPROVE: plan.hash}}}));
         api.patch(name, &PatchParams::default(), &patch)

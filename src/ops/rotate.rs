@@ -8,17 +8,19 @@ use serde_json::{Value, json};
 use super::Result;
 use super::cluster::{Cluster, TIMEOUT};
 use super::site::Site;
-use super::wait::{Wait, Waiter, of_status};
+use super::wait::{Wait, Waiter, milestone, of_status};
 use crate::conditions::{STALLED, is_true};
+use crate::context::Context;
 use crate::crd::NodePool;
 use crate::crd::{ControlPlane, ControlPlaneStatus, RolloutPhase, RotationPhase, RotationStatus};
 use crate::kube_ext::call::send;
 use crate::machine::keys;
 use crate::objects::names::ANNOTATION_APPROVE;
-use crate::report::control_plane::rotation_step;
-use crate::reporter::{confirm, say};
+use crate::report::diagnosis::rollout_step;
+use crate::report::view::rotation_step;
 
 pub(crate) struct Request<'a> {
+    pub context: &'a Context,
     pub namespace: &'a str,
     pub name: &'a str,
     /// What to merge into `spec.certificates`.
@@ -30,7 +32,7 @@ pub(crate) struct Request<'a> {
 pub(crate) enum Place<'a> {
     Seed(Client),
     /// In its own cluster, whose kubeconfig changes on the way.
-    Itself(&'a Site, Cluster<'a>),
+    Itself(&'a Site, Box<Cluster<'a>>),
 }
 
 /// What ends a wait.
@@ -60,7 +62,9 @@ pub(crate) async fn rotate(mut place: Place<'_>, request: &Request<'_>) -> Resul
     }
     let mut unchanged = Some(version(&status));
     if under_way(&status).is_some_and(|it| it.phase > RotationPhase::Pending) {
-        say(name, "a rotation is under way; following that");
+        request
+            .context
+            .say(name, "a rotation is under way; following that");
         unchanged = None;
     } else {
         place
@@ -81,13 +85,18 @@ pub(crate) async fn rotate(mut place: Place<'_>, request: &Request<'_>) -> Resul
             let question = questions(&object, &pools.items)
                 .into_iter()
                 .find(|it| !approved.contains(&it.hash));
-            turn(&object, unchanged, phase, question)
+            turn(&object, unchanged, phase, question).map_err(|wait| {
+                wait.at((
+                    milestone(&object),
+                    Vec::from_iter(pools.iter().map(milestone)),
+                ))
+            })
         };
         let turn = place.wait(request, next).await?;
         place.save_keys().await?;
         match turn {
             Turn::Phase(next) => {
-                say(name, rotation_step(next));
+                request.context.say(name, rotation_step(next));
                 phase = Some(next);
             }
             Turn::Question(question) => {
@@ -123,17 +132,7 @@ fn turn(
     let Some(rotation) = under_way(&status) else {
         return Ok(Turn::Done);
     };
-    let rolling = status
-        .rollout
-        .as_ref()
-        .filter(|it| it.phase == RolloutPhase::Rolling);
-    let awaited = rolling.and_then(|it| it.message.as_ref());
-    let awaited = awaited.unwrap_or(&rotation.message).clone();
-    let machine = rolling.and_then(|it| it.machine.as_deref());
-    let awaited = match machine.is_some_and(|name| awaited.starts_with(&format!("{name}: "))) {
-        true => Wait::For(awaited),
-        false => Wait::Because(awaited),
-    };
+    let awaited = Wait::Because(rollout_step(&status).unwrap_or_else(|| rotation.message.clone()));
     match question {
         _ if rotation.phase == RotationPhase::Refused => {
             Ok(Turn::Refused(rotation.message.clone()))
@@ -206,7 +205,8 @@ impl Place<'_> {
         let step = async |client| step(Api::namespaced(client, request.namespace)).await;
         match self {
             Self::Seed(client) => {
-                Waiter::new(request.name, TIMEOUT)
+                Waiter::new(request.context, request.name, TIMEOUT)
+                    .diagnosing(client, request.namespace, request.name)
                     .until(async || step(client.clone()).await)
                     .await
             }
@@ -216,12 +216,14 @@ impl Place<'_> {
 
     async fn ask(&self, request: &Request<'_>, question: &Question) -> Result<(), String> {
         let name = question.pool.as_deref().unwrap_or(request.name);
-        say(name, &question.text);
-        confirm(
-            &format!("Go on with the rotation of {}?", request.name),
-            request.has_agreed,
-        )
-        .map_err(|why| format!("{why}. The rotation waits; run the same command to go on"))?;
+        request.context.say(name, &question.text);
+        request
+            .context
+            .confirm(
+                &format!("Go on with the rotation of {}?", request.name),
+                request.has_agreed,
+            )
+            .map_err(|why| format!("{why}. The rotation waits; run the same command to go on"))?;
         let approval = json!({"metadata": {"annotations": {ANNOTATION_APPROVE: question.hash}}});
         match question.pool {
             Some(_) => self.merge::<NodePool>(request, name, approval).await,
@@ -255,7 +257,7 @@ impl Place<'_> {
                     .await
             };
             cluster.wait(site.name(), save).await?;
-            *cluster = site.connect().await?.1;
+            **cluster = site.connect().await?.1;
         }
         Ok(())
     }

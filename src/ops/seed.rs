@@ -15,17 +15,18 @@ use serde_json::{Value, json};
 
 use super::Result;
 use super::transfer::check::{self, conditions};
-use super::wait::{Wait, Waiter};
+use super::wait::{Wait, Waiter, milestone};
 use crate::capsule::Capsule;
 use crate::conditions::{PAUSED, Reason};
+use crate::context::Context;
 use crate::crd::{EtcdCluster, NodePool};
 use crate::kube_ext::call::send;
 use crate::kube_ext::guarded::OBJECTS_PER_PAGE;
+use crate::kube_ext::kubeconfig;
 use crate::kube_ext::owner::is_controlled_by;
 use crate::kube_ext::read::{Foreign, get_opt, list};
-use crate::kube_ext::{client, kubeconfig};
 use crate::objects::kept::{self, Keyed};
-use crate::ops::connect::{ConnectError, Owner, required_owner};
+use crate::ops::connect::{Owner, reach, required_owner};
 use crate::ops::reason;
 
 /// How long an operator may take. A reconcile that has just begun ends within a minute.
@@ -55,6 +56,7 @@ pub(crate) enum Run {
 }
 
 pub(crate) struct Seed {
+    pub context: Context,
     client: Client,
     server: String,
     pub namespace: String,
@@ -67,25 +69,26 @@ impl fmt::Display for Seed {
 }
 
 impl Seed {
-    pub(crate) async fn current(namespace: Option<String>) -> Result<Self> {
-        let config = kubeconfig::infer().await.map_err(ConnectError::from)?;
+    pub(crate) async fn current(context: &Context, namespace: Option<String>) -> Result<Self> {
+        let config = reach(context).await?.config;
         let namespace = namespace.unwrap_or_else(|| config.default_namespace.clone());
-        Self::new(config, namespace)
+        Self::new(context, config, namespace)
     }
 
-    pub(crate) fn of(path: &Path, flag: &str, namespace: &str) -> Result<Self> {
+    pub(crate) fn of(context: &Context, path: &Path, flag: &str, namespace: &str) -> Result<Self> {
         // The parser's error may quote a key.
         let read = Kubeconfig::read_from(path).ok();
         let config = read.as_ref().and_then(kubeconfig::config).ok_or_else(|| {
             let path = path.display();
             format!("{flag} is {path}, which is no kubeconfig with a current context; give the new seed's")
         })?;
-        Self::new(config, namespace.to_owned())
+        Self::new(context, config, namespace.to_owned())
     }
 
     /// A cluster that is its own seed.
-    pub(crate) fn over(client: Client, namespace: &str) -> Self {
+    pub(crate) fn over(context: &Context, client: Client, namespace: &str) -> Self {
         Self {
+            context: context.clone(),
             client,
             server: "the cluster itself".to_owned(),
             namespace: namespace.to_owned(),
@@ -96,10 +99,11 @@ impl Seed {
         self.client.clone()
     }
 
-    fn new(config: Config, namespace: String) -> Result<Self> {
+    fn new(context: &Context, config: Config, namespace: String) -> Result<Self> {
         let server = config.cluster_url.to_string();
         Ok(Self {
-            client: client::patient(config)?,
+            context: context.clone(),
+            client: context.connector.client(config)?,
             server: server.trim_end_matches('/').to_owned(),
             namespace,
         })
@@ -240,10 +244,13 @@ impl Seed {
         let attempt = async || {
             let found = get_opt(&self.api(), name).await?;
             let found = found.ok_or_else(|| Wait::Failed(format!("{what} is gone")))?;
-            is_so(&found).map_err(Wait::Because)?;
+            is_so(&found).map_err(|why| Wait::Because(why).at(milestone(&found)))?;
             Ok(found)
         };
-        Ok(Waiter::new(&what, TIMEOUT).until(attempt).await?)
+        Ok(Waiter::new(&self.context, &what, TIMEOUT)
+            .diagnosing(&self.client, &self.namespace, name)
+            .until(attempt)
+            .await?)
     }
 
     /// Waits until the operator says that it holds an object for this reason. Its reconciles of one object do not overlap, so it

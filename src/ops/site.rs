@@ -2,30 +2,30 @@
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 use std::rc::Rc;
 
 use kube::ResourceExt;
 
 use super::access::Access;
-use super::cluster::{Cluster, REVOKED};
+use super::cluster::{Cluster, NoApi};
 use super::inventory::Inventory;
 use super::keys::Keys;
 use super::manifest::Manifest;
 use super::source::Source;
 use super::state::{KEYS, KUBECONFIG, State};
-use super::wait::Wait;
 use super::{Result, backups, identity, network, objects, stored};
 use crate::backup::{Identities, LATEST, Store};
+use crate::context::Context;
 use crate::crd;
 use crate::deliver::{Host, Network, Ssh};
 use crate::domain::ControlPlane;
 use crate::machine::keys::{self, Steps};
 use crate::pki::inventory::OperatorIdentity;
 use crate::pki::is_valid_at;
-use crate::runtime::clock::Clock;
+use crate::report::diagnosis::Flags;
 
 pub(crate) struct Site {
+    pub context: Context,
     /// Has one ControlPlane, and every object has its namespace.
     pub manifest: Manifest,
     /// Its agents have the default image.
@@ -37,23 +37,19 @@ pub(crate) struct Site {
     pub ssh: Ssh,
     /// Names of the machines that this command had work for, and goes on without.
     left_out: RefCell<BTreeSet<String>>,
-    identity: Option<PathBuf>,
+    pub flags: Flags,
     /// Standard input can be read only once.
     identities: OnceCell<Identities>,
 }
 
 impl Site {
     /// Reads nothing but the manifest, and connects to nothing.
-    pub(crate) fn new(
-        mut manifest: Manifest,
-        state: Option<PathBuf>,
-        identity: Option<PathBuf>,
-        ssh: Ssh,
-    ) -> Result<Self> {
+    pub(crate) fn new(mut manifest: Manifest, mut flags: Flags, ssh: Ssh) -> Result<Self> {
         let ([object], []) = (&manifest.control_planes[..], &manifest.etcd_clusters[..]) else {
             return Err("give one ControlPlane and no EtcdCluster; apply others to this cluster once it runs".into());
         };
-        let state = State::at(state, &object.name_any());
+        let state = State::at(flags.state.clone(), &object.name_any());
+        flags.kubeconfig = Some(state.file(KUBECONFIG));
         manifest.set_namespace(&manifest.namespace().unwrap_or_else(|| "default".to_owned()));
         let mut hosts = Inventory::of_control_plane(&manifest.control_planes[0]).hosts;
         hosts.extend(
@@ -66,6 +62,7 @@ impl Site {
         with_images.default_agent_images();
         let control_plane = objects::resolve(&with_images)?.control_planes.remove(0);
         Ok(Self {
+            context: ssh.context.clone(),
             network: network::of(
                 &manifest,
                 control_plane.agent.as_ref().map(|agent| agent.port),
@@ -77,7 +74,7 @@ impl Site {
             hosts,
             state,
             ssh,
-            identity,
+            flags,
         })
     }
 
@@ -144,7 +141,7 @@ impl Site {
         if let Some(read) = self.identities.get() {
             return Ok(read);
         }
-        let read = identity::read(self.identity.as_deref())?;
+        let read = identity::read(self.flags.identity.as_deref())?;
         Ok(self.identities.get_or_init(|| read))
     }
 
@@ -234,15 +231,18 @@ impl Site {
     }
 
     /// That of the kubeconfig. If that is lost or has expired, a new one from the keys.
-    async fn access(&self) -> Result<Access> {
-        let soon = Clock::system().now() + super::cluster::TIMEOUT;
+    pub(crate) async fn access(&self) -> Result<Access> {
+        let soon = self.context.clock.now() + super::cluster::TIMEOUT;
         match self
             .state
             .kubeconfig()
             .filter(|it| is_valid_at(&it.identity.certificate_pem, soon))
         {
             Some(access) => Ok(access),
-            None => self.keys().await?.client(OperatorIdentity::WorkloadAdmin),
+            None => self
+                .keys()
+                .await?
+                .client(OperatorIdentity::WorkloadAdmin, self.context.clock.now()),
         }
     }
 
@@ -250,8 +250,11 @@ impl Site {
     pub(crate) async fn connect(&self) -> Result<(Access, Cluster<'_>)> {
         let mut access = self.access().await?;
         let mut cluster = self.cluster(&access).await?;
-        if matches!(cluster.ready().await, Err(Wait::Blocked(why)) if why == REVOKED) {
-            access = self.keys().await?.client(OperatorIdentity::WorkloadAdmin)?;
+        if matches!(cluster.ready().await, Err(NoApi::Revoked)) {
+            access = self
+                .keys()
+                .await?
+                .client(OperatorIdentity::WorkloadAdmin, self.context.clock.now())?;
             cluster = self.cluster(&access).await?;
         }
         Ok((access, cluster))
@@ -259,6 +262,8 @@ impl Site {
 
     /// The ways to its API, whether or not that is up.
     pub(crate) async fn cluster(&self, access: &Access) -> Result<Cluster<'_>> {
-        Cluster::new(&self.control_plane, access, &self.ssh, &self.hosts).await
+        let mut cluster = Cluster::new(&self.control_plane, access, &self.ssh, &self.hosts).await?;
+        cluster.flags = self.flags.clone();
+        Ok(cluster)
     }
 }

@@ -20,12 +20,14 @@ use super::keys::Keys;
 use super::manifest::Manifest;
 use super::wait::{Wait, of_status};
 use crate::backup;
+use crate::context::Context;
 use crate::crd::{ControlPlane, ControlPlaneStatus};
 use crate::machine::keys;
 use crate::objects::kept::Kept;
 use crate::objects::names::ANNOTATION_KEYS_SAVED;
 use crate::pki::share_a_key;
 use crate::pki::{Ca, rotation, secret_names};
+use crate::report::diagnosis::Flags;
 use crate::yaml::to_yaml;
 
 const PKI: &str = "pki";
@@ -34,6 +36,8 @@ pub(crate) const KUBECONFIG: &str = "kubeconfig";
 pub(crate) const KEYS: &str = "keys.age";
 /// One public key in each line, as `age -R` reads them.
 const RECIPIENTS: &str = "recipients.txt";
+/// The files of the last `seedbed up`, one in each line, relative to the parent of this directory.
+const MANIFESTS: &str = "manifests.txt";
 
 pub(crate) struct State {
     path: PathBuf,
@@ -49,6 +53,50 @@ impl State {
             cluster: cluster.to_owned(),
             lock: OnceCell::new(),
         }
+    }
+
+    /// The one that the user's kubeconfig is in, if any.
+    pub(crate) fn of_kubeconfig(context: &Context) -> Option<Self> {
+        let file = context
+            .kubeconfig
+            .clone()
+            .or_else(|| Some(std::env::var_os("KUBECONFIG")?.into()))?;
+        let folder = file.canonicalize().ok()?.parent()?.to_owned();
+        let mut state = Self::at(Some(folder), "");
+        state.cluster = state.kubeconfig()?.cluster;
+        (file.ends_with(KUBECONFIG) && state.file(KEYS).exists()).then_some(state)
+    }
+
+    pub(crate) fn cluster(&self) -> &str {
+        &self.cluster
+    }
+
+    /// Remembers where the manifests are, so that `status` can advise whole commands. A pipe has no such place.
+    pub(crate) fn note_flags(&self, flags: &Flags) -> Result<()> {
+        let parent = self.path.canonicalize()?.with_file_name("");
+        let line = |file: &PathBuf| {
+            Some(format!(
+                "{}\n",
+                relative(&file.canonicalize().ok()?, &parent).to_str()?
+            ))
+        };
+        if let Some(lines) = flags.files.iter().map(line).collect::<Option<String>>() {
+            self.write(MANIFESTS, lines.as_bytes())?;
+        }
+        Ok(())
+    }
+
+    /// Adds the way from the working directory to this one and to its manifests.
+    pub(crate) fn add_to(&self, flags: &mut Flags) {
+        let here = std::env::current_dir().unwrap_or_default();
+        let noted =
+            fs::read_to_string(self.file(MANIFESTS)).unwrap_or_else(|_| "cluster.yaml".to_owned());
+        flags.files = noted
+            .lines()
+            .map(|file| relative(&self.path.with_file_name("").join(file), &here))
+            .collect();
+        flags.state = Some(relative(&self.path, &here))
+            .filter(|it| *it != Self::at(None, &self.cluster).path);
     }
 
     /// Makes the directory, and keeps other commands out of it.
@@ -130,11 +178,16 @@ impl State {
     }
 
     /// Remembers the `given` recipients, or else the user's own. That is only made if nobody else could open the keys.
-    pub(crate) fn add_recipients(&self, given: &[Recipient], manifest: &Manifest) -> Result<()> {
+    pub(crate) fn add_recipients(
+        &self,
+        context: &Context,
+        given: &[Recipient],
+        manifest: &Manifest,
+    ) -> Result<()> {
         let known = self.recipients()?;
         let has_none = known.is_empty() && of_backups(&manifest.control_planes[0]).is_empty();
         let added = match given {
-            [] if has_none => vec![identity::own()?],
+            [] if has_none => vec![identity::own(context)?],
             [] => Vec::from_iter(identity::existing()?),
             given => given.to_vec(),
         };
@@ -200,7 +253,7 @@ impl State {
         let sealed = backup::seal(to_yaml(&copy)?.as_bytes(), &Vec::from_iter(recipients));
         let unusable = |error| format!("{}: {error}", self.file(RECIPIENTS).display());
         self.write(KEYS, &sealed.map_err(unusable)?)?;
-        self.note_delivery(admin)?;
+        self.note_delivery(&admin.with_servers(object))?;
         // In one step: half a folder would be taken for keys that are lost.
         let (pki, aside) = (self.file(PKI), self.file(".gone-pki"));
         if pki.exists() {
@@ -220,6 +273,14 @@ impl State {
             crate::domain::shell_word(&kubeconfig)
         )
     }
+}
+
+fn relative(path: &Path, base: &Path) -> PathBuf {
+    path.strip_prefix(base)
+        .ok()
+        .filter(|_| path != base)
+        .unwrap_or(path)
+        .to_owned()
 }
 
 /// Whether the copy of the `keys` and the kubeconfig have followed the last step of a rotation.

@@ -23,8 +23,6 @@ use crate::objects::hold::Hold;
 use crate::objects::kept::{self, Kept, Keyed};
 use crate::objects::names::{self, ANNOTATION_HOSTED_IN, ANNOTATION_MOVED_TO, ANNOTATION_MOVING};
 use crate::own_image::HasAgent;
-use crate::reporter::{say, step};
-use crate::runtime::clock::Clock;
 
 /// The seed that has the cluster.
 #[derive(Clone, Copy)]
@@ -106,13 +104,22 @@ impl Transfer<'_> {
                 })
             };
             let usual = copy.filter(is_own).and_then(|it| it.summary.agent_image);
-            let held = step("hold it in the target", self.hold::<K>(found.is_some())).await?;
+            let held = target
+                .context
+                .step("hold it in the target", self.hold::<K>(found.is_some()))
+                .await?;
             if let Some(source) = source {
                 let to = format!("{target}, UID {}", held.uid().unwrap_or_default());
-                step("hold it in the source", source.hold::<K>(&name, &to)).await?;
+                target
+                    .context
+                    .step("hold it in the source", source.hold::<K>(&name, &to))
+                    .await?;
                 self.capsule = source.seed.capsule(&name).await?;
             }
-            said = step("bring the keys", self.bring(&held, place, usual.as_deref())).await?;
+            said = target
+                .context
+                .step("bring the keys", self.bring(&held, place, usual.as_deref()))
+                .await?;
         }
         let is_back = |object: &K| {
             let said = conditions(object);
@@ -122,11 +129,13 @@ impl Transfer<'_> {
             let ready = said.into_iter().find(|one| one.type_ == READY);
             Err(ready.map_or("see that the operator runs".to_owned(), |it| it.message))
         };
-        step(
-            "wait for the target's operator",
-            target.until(&name, is_back),
-        )
-        .await?;
+        target
+            .context
+            .step(
+                "wait for the target's operator",
+                target.until(&name, is_back),
+            )
+            .await?;
         if let Some(Source { seed, .. }) = source
             && let Some(old) = seed.get::<K>(&name).await?
         {
@@ -261,9 +270,11 @@ impl Transfer<'_> {
     /// Holds what the target has of the cluster, or creates its object held. Returns that once the operator has confirmed it.
     async fn hold<K: Movable>(&self, exists: bool) -> Result<K> {
         let (name, target) = (&self.name, self.target);
-        say(name, &format!("preparing {target}"));
+        self.target
+            .context
+            .say(name, &format!("preparing {target}"));
         // A new value makes the operator confirm the hold again: an interrupted run may have emptied the status.
-        let now = Clock::system().now().to_string();
+        let now = self.target.context.clock.now().to_string();
         let moving = (ANNOTATION_MOVING, &*now);
         if exists {
             target.annotate::<K>(name, moving, Run::Real).await?;
@@ -418,7 +429,9 @@ impl Source<'_> {
 
     async fn hold<K: Movable>(&self, name: &str, to: &str) -> Result<()> {
         let (seed, moved) = (self.seed, (ANNOTATION_MOVED_TO, to));
-        say(name, &format!("holding it in {seed}"));
+        self.seed
+            .context
+            .say(name, &format!("holding it in {seed}"));
         seed.annotate::<K>(name, moved, Run::Real).await?;
         let confirmed = (!self.is_off).then_some(Reason::Moved);
         let or_else = ", or stop it for good and give --source-is-off";

@@ -3,11 +3,10 @@
 //! No temporary cluster is needed. `founding` renders the machines from keys in a folder, as `seedbed render` does, and hands these
 //! to the operator as the copy from which it takes back a running cluster. `preflight` checks machines before that, and
 //! `attempt` lets a founding that has failed start over. `review` compares a manifest with a cluster that runs, and
-//! `repairs` and `full_etcd` mend what its operator cannot.
+//! `repairs` mends what its operator cannot.
 
 mod attempt;
 mod founding;
-mod full_etcd;
 mod preflight;
 mod repairs;
 mod review;
@@ -23,9 +22,9 @@ use self::attempt::Attempt;
 use self::founding::Founding;
 use self::preflight::Preflight;
 use self::repairs::Repairs;
+use super::access::Access;
 use super::apply::{self, Effect};
 use super::cluster::Cluster;
-use super::completion::{self, is_script};
 use super::identity::Recipient;
 use super::manifest::Manifest;
 use super::objects::{self, Objects};
@@ -33,12 +32,14 @@ use super::operator::{Installed, Operator, RELEASE};
 use super::seed::Run;
 use super::site::Site;
 use super::state::KEYS;
-use super::{Result, protection, told};
+use super::steps::{self, Step};
+use super::{Result, told};
+use super::{completion, full_etcd};
 use crate::crd::{self, NodePool, RolloutStrategy};
 use crate::deliver::{self, Delivery, Host, Options, Program, Target};
 use crate::domain::{CaKeyPlacement, ControlPlane};
 use crate::machine_config::script::Needs;
-use crate::reporter::{confirm_if_attended, say, step};
+use crate::report::diagnosis::{Shell, is_script, unprotected};
 
 pub(crate) struct Request<'a> {
     pub recipients: &'a [Recipient],
@@ -69,6 +70,7 @@ pub(crate) async fn up(site: &Site, request: &Request<'_>) -> Result<()> {
     };
     if request.run == Run::Real {
         site.state.lock()?;
+        site.state.note_flags(&site.flags)?;
     }
     match is_new(site).await? {
         true => Box::pin(up.found(objects)).await?,
@@ -95,12 +97,7 @@ pub(crate) async fn up(site: &Site, request: &Request<'_>) -> Result<()> {
 
 impl Up<'_> {
     async fn found(&self, objects: Objects) -> Result<()> {
-        let Self {
-            site,
-            request,
-            operator,
-            ..
-        } = self;
+        let Self { site, request, .. } = self;
         let admin = site.state.kubeconfig();
         let preflight = Preflight::new(
             site,
@@ -114,15 +111,38 @@ impl Up<'_> {
             ..request.options.clone()
         };
         let checked = Delivery::check(&site.ssh, &preflight.targets, &options).await?;
-        if request.run == Run::Dry {
+        let preview = async {
             checked.describe();
-            say(
+            site.context.say(
                 site.name(),
                 &format!("would be founded, and get {}", self.program.image),
             );
-            return Ok(());
-        }
-        let earlier = match &admin {
+            Ok(())
+        };
+        let workers = checked.prepare(&preflight.installations);
+        self.run(vec![
+            Step::new("found the cluster", self.set_up(admin.as_ref(), workers)).preview(preview),
+        ])
+        .await
+    }
+
+    async fn run(&self, steps: Vec<Step<'_>>) -> Result<()> {
+        steps::run(&self.site.context, self.request.run, steps).await
+    }
+
+    /// Sets up the founders, and prepares the `workers` meanwhile. `admin` is that of an earlier attempt.
+    async fn set_up(
+        &self,
+        admin: Option<&Access>,
+        workers: impl Future<Output = ()>,
+    ) -> Result<()> {
+        let Self {
+            site,
+            request,
+            operator,
+            ..
+        } = self;
+        let earlier = match admin {
             Some(admin) => {
                 Attempt::find(site, attempt::identity(self.control_plane, admin)).await?
             }
@@ -130,114 +150,137 @@ impl Up<'_> {
         };
         let founding = Founding::new(site, self.control_plane, &earlier)?;
         site.state
-            .add_recipients(request.recipients, &site.manifest)?;
+            .add_recipients(&site.context, request.recipients, &site.manifest)?;
         let control_plane = async {
             let cluster = founding.deliver(&earlier, request.options).await?;
             let is_due = operator.installed(&cluster).await? == Installed::Outdated;
-            if is_due {
-                step("define the kinds", operator.prepare(&cluster, &site.state)).await?;
-            }
-            step("apply the manifest", cluster.apply_manifest(&site.manifest)).await?;
-            step("hand over the keys", founding.hand_over(&cluster)).await?;
-            if is_due {
-                step("install the operator", operator.install(&cluster)).await?;
-            }
+            self.run(vec![
+                Step::new("define the kinds", operator.prepare(&cluster, &site.state))
+                    .only_if(is_due),
+                Step::new("apply the manifest", cluster.apply_manifest(&site.manifest)),
+                Step::new("hand over the keys", founding.hand_over(&cluster)),
+                Step::new("install the operator", operator.install(&cluster)).only_if(is_due),
+            ])
+            .await?;
             Result::<_>::Ok(cluster)
         };
         let workers = async {
-            checked.prepare(&preflight.installations).await;
+            workers.await;
             Ok(())
         };
         let (cluster, ()) = try_join(control_plane, workers).await?;
-        drop(checked);
-        self.complete(&cluster, founding.into_founders()).await
+        self.run(self.last_steps(&cluster, founding.into_founders()))
+            .await
     }
 
     async fn update(&self, objects: Objects) -> Result<()> {
-        let Self { site, request, .. } = self;
-        let (access, cluster) = site.connect().await?;
+        let site = self.site;
+        let (access, cluster) = &site.connect().await?;
         let preflight = Preflight::new(site, objects, Some(&access.ca_pem), false)?;
-        let mut repairs = Repairs::find(site, &preflight, request.run).await;
-        step("repair the machines", repairs.services()).await?;
-        let (stored, pools) = self.stored(&cluster).await?;
-        let operator = self.operator.of_running(stored.as_ref());
-        let installed = operator.installed(&cluster).await?;
+        let mut repairs = Repairs::find(site, &preflight).await?;
+        let preview = repairs.preview_services();
+        self.run(vec![
+            Step::new("repair the machines", repairs.services()).preview(preview),
+        ])
+        .await?;
+        let (stored, pools) = self.stored(cluster).await?;
+        let stored = stored.as_ref();
+        let operator = self.operator.of_running(stored);
+        let installed = operator.installed(cluster).await?;
+        let is_outdated = installed == Installed::Outdated;
         let review = stored
-            .as_ref()
-            .map(|stored| review::review(&site.manifest, stored, &pools))
+            .map(|it| review::review(&site.manifest, it, &pools))
             .unwrap_or_default();
-        self.try_manifest(&cluster, installed).await?;
-        self.check(&preflight, &review.added).await?;
-        for name in &review.removed {
-            say(
-                name,
-                "is no longer in the manifest, so the cluster drains and removes it",
-            );
-        }
-        let images_and_nodes = async {
-            repairs.images(self.program, installed).await?;
-            repairs.nodes(&cluster, stored.as_ref()).await
+        let check = async |run| {
+            self.try_manifest(cluster, installed, run).await?;
+            self.check(&preflight, &review.added, run).await?;
+            for name in &review.removed {
+                site.context.say(
+                    name,
+                    "is no longer in the manifest, so the cluster drains and removes it",
+                );
+            }
+            Result::<_>::Ok(())
         };
-        if request.run == Run::Dry {
-            images_and_nodes.await?;
-            return self.describe(&cluster, installed).await;
-        } else if !review.removed.is_empty() {
-            confirm_if_attended(
-                &format!(
-                    "Remove {} from {}?",
-                    Vec::from_iter(review.removed).join(", "),
-                    site.name()
-                ),
-                request.has_agreed,
-            )?;
-        }
+        let restore = async |run| {
+            repairs.images(self.program, installed, run).await?;
+            repairs.nodes(cluster, stored, run).await
+        };
+        let mut steps = vec![
+            Step::new("check the manifest", check(Run::Real)).preview(check(Run::Dry)),
+            Step::new("get approval", async { self.approve(&review.removed) }),
+            Step::new("make room in etcd", full_etcd::make_room(site, cluster)),
+            Step::new("restore images and Nodes", restore(Run::Real)).preview(restore(Run::Dry)),
+            Step::new("bring the image", self.bring_image(installed, stored)),
+            // Before the manifest, because an earlier operator would give clients a new endpoint without a proof.
+            Step::new("define the kinds", operator.prepare(cluster, &site.state))
+                .only_if(is_outdated),
+            Step::new("install the operator", operator.install(cluster)).only_if(is_outdated),
+            Step::new("apply the manifest", cluster.apply_manifest(&site.manifest))
+                .preview(self.describe(cluster, installed)),
+        ];
+        steps.extend(self.last_steps(cluster, BTreeSet::new()));
+        steps.push(
+            Step::new("move the operator", self.move_operator(cluster))
+                .only_if(installed != Installed::Kept),
+        );
+        self.run(steps).await
+    }
+
+    /// Asks before machines are `removed`, and then notes who may open the keys.
+    fn approve(&self, removed: &BTreeSet<String>) -> Result<()> {
+        let Self { site, request, .. } = self;
+        let names = Vec::from_iter(removed.iter().cloned()).join(", ");
+        let question = format!("Remove {names} from {}?", site.name());
+        site.context
+            .confirm_if_attended(&question, request.has_agreed || removed.is_empty())?;
         site.state
-            .add_recipients(request.recipients, &site.manifest)?;
-        step(
-            "make room in etcd",
-            Box::pin(full_etcd::make_room(site, &cluster)),
-        )
-        .await?;
-        step("restore images and Nodes", images_and_nodes).await?;
-        step(
-            "bring the image",
-            self.bring_image(installed, stored.as_ref()),
-        )
-        .await?;
-        // First, because an earlier one would give clients a new endpoint without a proof.
-        if installed == Installed::Outdated {
-            step("define the kinds", operator.prepare(&cluster, &site.state)).await?;
-            step("install the operator", operator.install(&cluster)).await?;
-        }
-        step("apply the manifest", cluster.apply_manifest(&site.manifest)).await?;
-        self.complete(&cluster, BTreeSet::new()).await?;
-        if installed != Installed::Kept
-            && self.operator.installed(&cluster).await? == Installed::Outdated
-        {
-            self.operator.save_values(&site.state)?;
-            step("move the operator", self.operator.install(&cluster)).await?;
+            .add_recipients(&site.context, request.recipients, &site.manifest)
+    }
+
+    /// Gives the operator the endpoint and the replicas that fit the cluster as it is now.
+    async fn move_operator(&self, cluster: &Cluster<'_>) -> Result<()> {
+        if self.operator.installed(cluster).await? == Installed::Outdated {
+            self.operator.save_values(&self.site.state)?;
+            self.operator.install(cluster).await?;
         }
         Ok(())
     }
 
-    async fn complete(&self, cluster: &Cluster<'_>, founders: BTreeSet<String>) -> Result<()> {
-        let (site, name) = (self.site, self.site.name());
-        let save = async |client| site.state.refresh(&client, name, site.namespace()).await;
-        step("save the keys", cluster.wait(name, save)).await?;
-        step(
-            "set up the other machines",
-            completion::complete(site, cluster, founders, self.request.options),
-        )
-        .await?;
-        // The copy has the members that have just joined, too.
-        cluster.wait(name, save).await?;
-        if let (Some(stored), pools) = self.stored(cluster).await? {
-            pools
-                .iter()
-                .filter_map(|pool| protection::advice(&stored, pool))
-                .for_each(|advice| say("warning", &advice));
-        }
-        Ok(())
+    fn last_steps<'s>(
+        &'s self,
+        cluster: &'s Cluster<'s>,
+        founders: BTreeSet<String>,
+    ) -> Vec<Step<'s>> {
+        let site = self.site;
+        let save = move || {
+            cluster.wait(site.name(), async move |client| {
+                site.state
+                    .refresh(&client, site.name(), site.namespace())
+                    .await
+            })
+        };
+        let check_protection = async move {
+            if let (Some(stored), pools) = self.stored(cluster).await? {
+                let shell = Shell::of(&stored, &site.flags);
+                for finding in pools
+                    .iter()
+                    .filter_map(|pool| unprotected(&stored, pool, &shell))
+                {
+                    site.context.say("warning", &finding.in_one_line());
+                }
+            }
+            Result::<_>::Ok(())
+        };
+        vec![
+            Step::new("save the keys", save()),
+            Step::new(
+                "set up the other machines",
+                completion::complete(site, cluster, founders, self.request.options),
+            ),
+            Step::new("save the list of members", save()),
+            Step::new("check the protection", check_protection),
+        ]
     }
 
     /// The ControlPlane as the cluster has it, and all of its pools.
@@ -264,11 +307,16 @@ impl Up<'_> {
     }
 
     /// Has the API server judge the objects. Definitions that are about to be replaced may lack fields of this build.
-    async fn try_manifest(&self, cluster: &Cluster<'_>, installed: Installed) -> Result<()> {
+    async fn try_manifest(
+        &self,
+        cluster: &Cluster<'_>,
+        installed: Installed,
+        run: Run,
+    ) -> Result<()> {
         let manifest = &self.site.manifest;
         let own = apply::own(manifest)
             .into_iter()
-            .filter(|_| installed != Installed::Outdated || self.request.run == Run::Dry);
+            .filter(|_| installed != Installed::Outdated || run == Run::Dry);
         for object in apply::contents(manifest).into_iter().chain(own) {
             let effect = cluster
                 .wait(self.site.name(), async |client| {
@@ -277,10 +325,12 @@ impl Up<'_> {
                 .await;
             match (
                 effect.map_err(|why| format!("nothing was changed: {why}"))?,
-                self.request.run,
+                run,
             ) {
-                (Effect::Creates, Run::Dry) => say(&object.title, "would be created"),
-                (Effect::Changes, Run::Dry) => say(
+                (Effect::Creates, Run::Dry) => {
+                    self.site.context.say(&object.title, "would be created")
+                }
+                (Effect::Changes, Run::Dry) => self.site.context.say(
                     &object.title,
                     "would be applied; seedbed plan -f FILE shows what follows from that",
                 ),
@@ -291,7 +341,7 @@ impl Up<'_> {
     }
 
     /// Checks the machines with these names, which the cluster has yet to hear of.
-    async fn check(&self, preflight: &Preflight, added: &BTreeSet<String>) -> Result<()> {
+    async fn check(&self, preflight: &Preflight, added: &BTreeSet<String>, run: Run) -> Result<()> {
         let site = self.site;
         if added.is_empty() {
             return Ok(());
@@ -306,7 +356,7 @@ impl Up<'_> {
         site.keep_reachable(&mut targets, |target| &target.host)
             .await;
         let checked = Delivery::check(&site.ssh, &targets, self.request.options).await?;
-        if self.request.run == Run::Dry {
+        if run == Run::Dry {
             checked.describe();
         }
         Ok(())
@@ -316,7 +366,7 @@ impl Up<'_> {
     async fn describe(&self, cluster: &Cluster<'_>, installed: Installed) -> Result<()> {
         let site = self.site;
         if installed == Installed::Outdated {
-            say(
+            self.site.context.say(
                 RELEASE,
                 &format!("{} would be installed", self.program.image),
             );

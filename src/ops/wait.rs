@@ -1,21 +1,28 @@
 //! The one way in which commands wait.
 
 use std::collections::BTreeSet;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
+use kube::Client;
+use serde::Serialize;
+use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
-use crate::conditions::{READY, STALLED, is_true};
+use super::observe::Reader;
+use crate::conditions::{READY, RECONCILING, Reason, STALLED, is_true, true_reason};
+use crate::context::{Context, QUIET};
 use crate::crd::{ControlPlane, ControlPlaneStatus};
-use crate::deliver::trouble::Cause;
-use crate::reporter::{Progress, QUIET};
-use crate::runtime::clock::Clock;
+use crate::report::diagnosis::{Finding, rollout_step};
+use crate::report::joined;
 
 const PAUSE: Duration = Duration::from_millis(300);
 /// How long an object may be refused. Its kind may only just have been defined.
 const BLOCKED: Duration = Duration::from_secs(40);
 /// How long a wait lasts before its cause is looked for, and between two looks.
 const LOOK: Duration = Duration::from_secs(20);
+/// After so long without progress, whatever looks wrong is reported, even during a planned change.
+const OVERDUE: Duration = Duration::from_mins(3);
 
 /// Why something is not so yet.
 pub(crate) enum Wait {
@@ -27,27 +34,76 @@ pub(crate) enum Wait {
     Blocked(String),
     /// Waiting cannot help.
     Failed(String),
+    /// Any of these, with the hash of how far the work has come.
+    At(u64, Box<Self>),
+}
+
+impl Wait {
+    /// A timeout restarts only at a `milestone` that the wait has never been at, so work that goes in circles times out.
+    pub(crate) fn at(self, milestone: impl Hash) -> Self {
+        let mut hasher = DefaultHasher::new();
+        milestone.hash(&mut hasher);
+        Self::At(hasher.finish(), Box::new(self))
+    }
+}
+
+/// The fields of a status that show progress, in any of Seedbed's kinds. None is a message or a time.
+pub(crate) fn milestone(object: &impl Serialize) -> Vec<Option<Value>> {
+    const FIELDS: [&str; 13] = [
+        "/observedGeneration",
+        "/phase",
+        "/readyReplicas",
+        "/joinedReplicas",
+        "/upToDateReplicas",
+        "/etcdMembers",
+        "/published",
+        "/following",
+        "/rollout/machine",
+        "/rollout/step",
+        "/rollout/machines/0/name",
+        "/rollout/machines/0/step",
+        "/certificates/rotation/phase",
+    ];
+    let status = &json!(object)["status"];
+    let conditions = status["conditions"].as_array().into_iter().flatten();
+    FIELDS
+        .iter()
+        .map(|field| status.pointer(field).cloned())
+        .chain(conditions.map(|it| it.get("reason").cloned()))
+        .collect()
 }
 
 /// An API server may restart at any time, so none of its errors is final.
 impl From<kube::Error> for Wait {
     fn from(error: kube::Error) -> Self {
-        Self::Because(crate::kube_ext::call::reason(&error))
+        Self::For(format!(
+            "the API: {}",
+            crate::kube_ext::call::reason(&error)
+        ))
     }
 }
 
 pub(crate) struct Waiter<'a> {
+    context: &'a Context,
     about: &'a str,
-    /// How long the reason may stay the same.
+    /// How long it may take from one milestone to the next.
     limit: Duration,
     hint: &'a str,
+    /// The seed, namespace and name of the ControlPlane whose diagnosis explains the wait.
+    cluster: Option<(&'a Client, &'a str, &'a str)>,
 }
 
 impl<'a> Waiter<'a> {
     /// `about` is the machine or object that is waited for.
-    pub(crate) fn new(about: &'a str, limit: Duration) -> Self {
+    pub(crate) fn new(context: &'a Context, about: &'a str, limit: Duration) -> Self {
         let hint = "Run the same command again once that is solved.";
-        Self { about, limit, hint }
+        Self {
+            context,
+            about,
+            limit,
+            hint,
+            cluster: None,
+        }
     }
 
     /// What to advise after a timeout.
@@ -55,64 +111,142 @@ impl<'a> Waiter<'a> {
         Self { hint, ..self }
     }
 
+    /// Has [`Self::until`] report what is wrong with this ControlPlane.
+    pub(crate) fn diagnosing(self, client: &'a Client, namespace: &'a str, name: &'a str) -> Self {
+        Self {
+            cluster: Some((client, namespace, name)),
+            ..self
+        }
+    }
+
     /// Repeats `attempt` until it succeeds, and says what it waits for.
     pub(crate) async fn until<T>(
         &self,
         attempt: impl AsyncFnMut() -> Result<T, Wait>,
     ) -> Result<T, String> {
-        self.explained(attempt, async || Vec::new()).await
+        self.explained(attempt, async |is_overdue| {
+            self.findings(is_overdue).await.unwrap_or_default()
+        })
+        .await
     }
 
-    /// The same, and reports the `causes` of a wait that lasts.
+    async fn findings(&self, is_overdue: bool) -> Option<Vec<Finding>> {
+        let (client, namespace, name) = self.cluster?;
+        let mut found = Reader::new(self.context, client.clone())
+            .one(name, namespace)
+            .await
+            .ok()??;
+        found.probes.is_overdue = is_overdue;
+        Some(found.findings())
+    }
+
+    /// The same with another source of `findings`, which is told whether the wait is overdue.
     pub(crate) async fn explained<T>(
         &self,
         mut attempt: impl AsyncFnMut() -> Result<T, Wait>,
-        causes: impl AsyncFn() -> Vec<Cause>,
+        findings: impl AsyncFn(bool) -> Vec<Finding>,
     ) -> Result<T, String> {
-        let (about, clock) = (self.about, Clock::system());
-        let (mut last, mut since, mut is_said) = (String::new(), clock.monotonic(), false);
-        let (mut next_look, mut found, mut told) = (since + LOOK, Vec::new(), BTreeSet::new());
-        let progress = Progress(about);
+        let Self {
+            context,
+            about,
+            hint,
+            ..
+        } = self;
+        let progress = context.progress(about);
+        let look = async |is_overdue| {
+            let mut found = timeout(LOOK, Box::pin(findings(is_overdue)))
+                .await
+                .unwrap_or_default();
+            found.retain(|it| {
+                it.cause.is_definite()
+                    || (is_overdue && it.severity.needs_a_person() && !it.cause.is_concern())
+            });
+            found
+        };
+        let mut timer = Timer::new(context.clock.monotonic());
+        let mut next_look = timer.since + LOOK;
+        let mut shown = (String::new(), timer.since);
+        let mut told = BTreeSet::new();
         loop {
-            let (text, limit) = match attempt().await {
+            let wait = match attempt().await {
                 Ok(done) => return Ok(done),
-                Err(Wait::For(what)) => (format!("waiting for {what}"), self.limit),
-                Err(Wait::Because(text)) => (text, self.limit),
-                Err(Wait::Blocked(text)) => (text, BLOCKED.min(self.limit)),
-                Err(Wait::Failed(text)) => return Err(text),
+                Err(wait) => wait,
             };
-            if text != last {
-                (last, since, is_said) = (text, clock.monotonic(), false);
-            }
-            let reason = last.trim_start_matches("etcd: ");
-            let waited = clock.monotonic().saturating_sub(since);
-            if waited > limit {
-                let lines = found
-                    .iter()
-                    .map(|it: &Cause| format!("\n  {}: {}", it.machine, it.text));
-                let awaited = reason.trim_start_matches("waiting for ");
-                let (lines, hint) = (lines.collect::<String>(), self.hint);
+            let now = context.clock.monotonic();
+            let text = timer.note(wait, now)?;
+            if timer.has_run_out(self.limit, now) {
+                let found =
+                    Vec::from_iter(look(true).await.iter().map(ToString::to_string)).concat();
                 return Err(format!(
-                    "timed out waiting for {about}: {awaited}{lines}\n{hint}"
+                    "timed out waiting for {about}: {}\n{found}{hint}",
+                    text.trim_start_matches("waiting for ")
                 ));
             }
-            if waited > QUIET && !std::mem::replace(&mut is_said, true) {
-                progress.show(&match reason.starts_with("waiting ") {
-                    true => reason.to_owned(),
-                    false => format!("waiting: {reason}"),
-                });
+            if text != shown.0 {
+                shown = (text, now);
+            } else if now.saturating_sub(shown.1) > QUIET {
+                progress.show(&text);
+                shown.1 = Duration::MAX;
             }
-            if clock.monotonic() > next_look {
-                found = timeout(LOOK, Box::pin(causes())).await.unwrap_or_default();
-                for cause in &found {
-                    if told.insert((cause.machine.clone(), cause.text.clone())) {
-                        cause.report();
+            if now > next_look {
+                for finding in look(now > timer.since + OVERDUE).await {
+                    if told.insert((finding.cause, finding.machine.clone())) {
+                        finding
+                            .to_string()
+                            .lines()
+                            .for_each(|line| progress.say(line));
                     }
                 }
-                next_look = clock.monotonic() + LOOK;
+                next_look = context.clock.monotonic() + LOOK;
             }
             sleep(PAUSE).await;
         }
+    }
+}
+
+/// When a wait times out, by the monotonic clock.
+struct Timer {
+    milestones: BTreeSet<u64>,
+    /// When it reached the last new milestone.
+    since: Duration,
+    blocked_since: Option<Duration>,
+}
+
+impl Timer {
+    fn new(now: Duration) -> Self {
+        Self {
+            milestones: BTreeSet::new(),
+            since: now,
+            blocked_since: None,
+        }
+    }
+
+    /// Returns what to show, or why to give up.
+    fn note(&mut self, wait: Wait, now: Duration) -> Result<String, String> {
+        let blocked_since = self.blocked_since.take();
+        match wait {
+            Wait::At(milestone, wait) => {
+                match self.milestones.insert(milestone) {
+                    true => self.since = now,
+                    false => self.blocked_since = blocked_since,
+                }
+                self.note(*wait, now)
+            }
+            Wait::Blocked(text) => {
+                self.blocked_since = blocked_since.or(Some(now));
+                Ok(text)
+            }
+            Wait::For(what) => Ok(format!("waiting for {what}")),
+            Wait::Because(text) => Ok(text),
+            Wait::Failed(text) => Err(text),
+        }
+    }
+
+    fn has_run_out(&self, limit: Duration, now: Duration) -> bool {
+        now.saturating_sub(self.since) > limit
+            || self
+                .blocked_since
+                .is_some_and(|since| now > since + BLOCKED)
     }
 }
 
@@ -129,8 +263,66 @@ pub(crate) fn of_status<T>(
         .map(|ready| ready.message.clone())
         .filter(|text| !text.is_empty());
     let message = message.unwrap_or_else(|| "waiting for its Nodes to become Ready".to_owned());
-    wanted(status).ok_or_else(|| match is_true(&status.conditions, STALLED) {
-        true => Wait::Blocked(message),
-        false => Wait::Because(message),
-    })
+    wanted(status)
+        .ok_or_else(|| match is_true(&status.conditions, STALLED) {
+            true => Wait::Blocked(message),
+            false => match (rollout_step(status), starting(status)) {
+                (Some(step), _) => Wait::Because(step),
+                (None, Some(names)) => Wait::For(format!("the API server on {names}")),
+                (None, None) => Wait::Because(message),
+            },
+        })
+        .map_err(|wait| wait.at(milestone(object)))
+}
+
+/// The machines whose API servers are not ready during a planned change, in which that is no fault.
+fn starting(status: &ControlPlaneStatus) -> Option<String> {
+    let reason = true_reason(&status.conditions, RECONCILING)?;
+    let is_planned = matches!(
+        reason,
+        Reason::AwaitingMachines | Reason::MachinesStarting | Reason::MembershipChanging
+    );
+    let rows = status
+        .machines
+        .iter()
+        .filter(|row| is_planned && row.spare != Some(true));
+    joined(
+        rows.filter(|row| row.api_server_ready != Some(true))
+            .map(|row| &*row.name),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The second in which a wait with a limit of 100 times out.
+    fn ends_at(wait: impl Fn(u64) -> Wait) -> Option<u64> {
+        let mut timer = Timer::new(Duration::ZERO);
+        (0..1000).find(|second| {
+            let now = Duration::from_secs(*second);
+            timer.note(wait(*second), now).unwrap();
+            timer.has_run_out(Duration::from_secs(100), now)
+        })
+    }
+
+    #[test]
+    fn only_a_new_milestone_restarts_the_timeout() {
+        let changing = |second: u64| Wait::Because(second.to_string());
+        assert_eq!(ends_at(changing), Some(101));
+        assert_eq!(ends_at(|second| changing(second).at(second % 2)), Some(102));
+        assert_eq!(ends_at(|second| changing(0).at(second / 50)), None);
+    }
+
+    #[test]
+    fn a_stall_counts_from_its_own_start() {
+        let stalls = |second| {
+            if second < 50 {
+                Wait::Because(String::new())
+            } else {
+                Wait::Blocked(String::new())
+            }
+        };
+        assert_eq!(ends_at(|second| stalls(second).at(0)), Some(91));
+    }
 }

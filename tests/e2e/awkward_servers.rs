@@ -25,7 +25,7 @@ fn up_refuses_with_the_fix_and_then_works() {
         let servers = &site.servers.servers;
         let said = site.fails(&format!("seedbed {INIT}"))?;
         ensure!(
-            said.contains("10.0.0.14: sudo is missing or asks for a password"),
+            said.contains("10.0.0.14: cannot become root: sudo: a password is required"),
             "{said}"
         );
         site.run(&format!(

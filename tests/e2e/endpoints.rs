@@ -202,7 +202,10 @@ fn dies(site: &Site, server: &Machine) -> Result<()> {
     })?;
     ensure!(site.run(&changes)? == before, "another Node was not Ready");
     let (_, said) = site.attempt("seedbed status")?;
-    ensure!(said.contains(&format!("check {}", server.name())), "{said}");
+    ensure!(
+        said.contains(&format!("{} is down", server.name())),
+        "{said}"
+    );
     server.boot()?;
     is_healthy(site)
 }

@@ -333,12 +333,9 @@ fn refuses(site: &Site, line: &str, cause: &str) -> Result<()> {
 
 /// While a restore is interrupted. A running one would hold the lock on the state directory.
 fn others_see_the_restore(site: &Site, status: &str, restore: &str) -> Result<()> {
-    for (lock, next) in [
-        ("", "to continue it"),
-        ("flock prod.seedbed", "wait for it"),
-    ] {
+    for (lock, next) in [("", "Continue it:"), ("flock prod.seedbed", "Wait for it.")] {
         let said = site.fails(&format!("{lock} {status}"))?;
-        ensure!(said.ends_with(next), "{said}");
+        ensure!(said.contains(next), "{said}");
     }
     refuses(
         site,

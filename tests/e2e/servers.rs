@@ -88,9 +88,9 @@ fn up_says_why_it_waits() {
         says(&["server-3: sending Seedbed"])?;
         on(2, 0)?;
         says(&[
-            "server-1: kubelet keeps exiting",
+            "kubelet keeps exiting on server-1",
             "unknown flag: --no-such-flag",
-            "server-2: an image cannot be pulled",
+            "server-2 cannot pull an image",
             &image,
             "server-3 listens at 10.0.0.13:2380, but does not answer",
         ])?;
@@ -98,7 +98,7 @@ fn up_says_why_it_waits() {
         says(&["pod kube-proxy-", "nf_conntrack"])?;
         block_until("the status to name kube-proxy", MACHINES_LIMIT, || {
             let (_, status) = site.attempt("seedbed status prod -n clusters")?;
-            ensure!(status.contains("logs 'kube-proxy-"), "{status}");
+            ensure!(status.contains("logs pod/kube-proxy-"), "{status}");
             Ok(())
         })?;
         tell("servers", &site.run("kill $(cat pid); cat said")?);
@@ -306,7 +306,7 @@ fn manages_itself(site: &Site) -> Result<()> {
 
     let plain = site.run("grep -rlE 'PRIVATE KEY|tls.key' prod.seedbed; ls prod.seedbed")?;
     ensure!(
-        plain == "keys.age\nkubeconfig\nrecipients.txt\nvalues.yaml",
+        plain == "keys.age\nkubeconfig\nmanifests.txt\nrecipients.txt\nvalues.yaml",
         "{plain}"
     );
     let copy = "age -d -i .config/seedbed/identity.txt prod.seedbed/keys.age | sed -n 's/^ *secrets.json: //p' | base64 -d";

@@ -62,8 +62,7 @@ fn workers_join_again_and_one_that_is_off_holds_up_no_other() {
             site.run("kubectl delete node server-2")?;
             block_until("the advice", MACHINES_LIMIT, || {
                 let (_, said) = site.attempt("seedbed status prod")?;
-                said.find("seedbed deliver prod-workers server-2")
-                    .context(said)
+                said.find(UP).context(said)
             })
         };
         lose("rm /var/lib/kubelet/pki/kubelet-client-* && systemctl stop kubelet")?;

@@ -12,6 +12,8 @@
 
 #[path = "../support/contents.rs"]
 mod contents;
+#[path = "../support/golden.rs"]
+mod golden;
 #[path = "../support/kstatus.rs"]
 mod kstatus;
 #[path = "../support/minimal.rs"]

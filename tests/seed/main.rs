@@ -14,6 +14,8 @@
 mod audit;
 #[path = "../support/control_plane.rs"]
 mod fixture;
+#[path = "../support/golden.rs"]
+mod golden;
 #[path = "../support/minimal.rs"]
 mod minimal;
 #[path = "../support/operator.rs"]

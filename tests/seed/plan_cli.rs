@@ -8,9 +8,9 @@ use kube::api::{Patch, PatchParams};
 use seedbed::crd::NodePool;
 use serde_json::{Value, json};
 
+use crate::golden::check_text;
 use crate::minimal;
 use crate::seed_stage::{SeedStage, Space};
-use crate::status_states::check_text;
 
 const SINCE: &str = "2027-01-01T00:00:00Z";
 const FOREIGN: &str = "/etc/kubernetes/manifests/web.yaml";

@@ -1,8 +1,7 @@
-//! States of a control plane for `seedbed status`, and the golden files that its texts are compared with.
+//! States of a control plane for `seedbed status`.
 #![allow(dead_code, reason = "each test takes its part")]
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use crate::minimal;
 use jiff::Timestamp;
@@ -10,19 +9,6 @@ use seedbed::cli::status::{View, expected_secrets};
 use seedbed::conditions::{REASONS, TYPES};
 use seedbed::crd::{ControlPlane, EtcdCluster};
 use serde_json::{Value, json};
-
-/// Compares a text with that in `tests/golden`, or stores it there with `UPDATE=1`.
-#[track_caller]
-pub fn check_text(name: &str, text: &str) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/golden/{name}.txt"));
-    if std::env::var_os("UPDATE").is_some() {
-        let folder = path.parent().expect("has a folder");
-        std::fs::create_dir_all(folder).expect("can be made");
-        std::fs::write(&path, text).expect("can be written");
-    }
-    let stored = std::fs::read_to_string(&path).expect("a golden text; run with UPDATE=1");
-    assert_eq!(text, stored, "{name}; run with UPDATE=1");
-}
 
 const CREATED: &str = "2026-11-22T08:00:00Z";
 pub const NOW: &str = "2026-11-22T08:03:20Z";

@@ -27,8 +27,6 @@ pub mod membership;
 mod minimal;
 pub mod objects;
 pub mod pki;
-#[doc(hidden)]
-pub mod report;
 pub mod resolve;
 pub mod rollout;
 pub mod tokens;

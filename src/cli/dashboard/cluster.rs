@@ -9,12 +9,15 @@ use super::drawings::{Lane, member_tone, ring, timeline};
 use super::frame::{Frame, badge, bar, capitalized, class};
 use crate::cli::output::Tone;
 use crate::cli::plan::Rollout;
-use crate::cli::status::overview::{Backups, Overview, Pool, span};
+use crate::cli::status::overview::{Overview, Pool};
 use crate::cli::status::render::boot_commands;
 use crate::controllers::backups::in_words;
 use crate::controllers::etcd_cluster::{SMALL_DB_BYTES, decision_in_words};
 use crate::crd::{Machine, MachineStatus, MemberStatus, RolloutPhase, ServedCertificate};
 use crate::membership::quorum;
+use crate::report::diagnosis::State;
+use crate::report::span;
+use crate::report::view::Backups;
 
 pub(super) fn page(frame: &Frame, one: &Overview<'_>) -> Markup {
     let content = html! {
@@ -44,10 +47,13 @@ fn summary(one: &Overview<'_>) -> Markup {
     html! {
         section.card.(class(one.health)) #summary {
             p.state { (capitalized(&one.state())) }
-            dl {
-                dt { "Next" } dd { (capitalized(&report.summary.next)) }
-                @for action in one.actions() { dt { "To do" } dd { b { (capitalized(action)) } } }
-                @for warning in &report.warnings { dt { "Details" } dd title=(warning.reason) { (warning.message) } }
+            @for finding in &report.findings {
+                div.finding {
+                    b { (badge(finding.severity)) (capitalized(&finding.message)) }
+                    @for line in &finding.evidence { p.muted { (line) } }
+                    @if let Some(advice) = finding.advice_in_full() { p { (advice) } }
+                    @if let Some(command) = &finding.command { pre { (command) } }
+                }
             }
             @if !boot.is_empty() { pre { (boot.trim()) } }
         }
@@ -72,6 +78,7 @@ fn rollout(rollout: &Rollout) -> Markup {
 fn machines(one: &Overview<'_>) -> Markup {
     let rows = one
         .cluster
+        .view
         .status()
         .map_or(&[][..], |status| &status.machines);
     let listed = &one.cluster.view.control_plane.spec.machines;
@@ -106,39 +113,32 @@ fn machine(
     spec: Option<&Machine>,
     row: Option<&MachineStatus>,
 ) -> Markup {
-    let status = one.cluster.status();
-    let is_changing =
-        status.and_then(|status| status.rollout.as_ref()?.machine.as_deref()) == Some(name);
+    let status = one.cluster.view.status();
     let holder = status.and_then(|status| status.virtual_ip.as_ref());
-    let is_spare = row.is_some_and(|row| row.spare == Some(true));
-    let is_unbooted = one
+    let state = one
         .report
-        .to_boot
+        .machines
         .iter()
-        .any(|unbooted| unbooted.as_str() == name);
-    let tone = match row.map(|row| (row.api_server_ready, row.node_ready)) {
-        _ if is_changing || is_unbooted => Tone::Progressing,
-        Some((Some(true), Some(true))) => Tone::Healthy,
-        Some((Some(true), _)) => Tone::Warning,
-        Some((Some(false), _)) => Tone::Critical,
-        Some((None, _)) | None => Tone::Progressing,
-    };
+        .find(|it| it.name == name)
+        .map_or(State::Queued, |it| it.state);
+    let is_spare = state == State::Spare;
+    let tone = state.tone();
     html! {
         div.machine.(if is_spare { "spare" } else { class(tone) }) {
             b { @if !is_spare { (badge(tone)) } (name) }
             @if let Some(spec) = spec { span.muted { (spec.address) } }
             @if let Some(version) = row.and_then(|row| row.kubelet_version.as_ref()) { span.muted { (version) } }
             @if is_spare { span.tag { "spare" } }
-            @if is_changing { span.tag { "updating" } }
             @if holder.is_some_and(|holder| holder.machine == name) { span.tag { "virtual IP" } }
-            @if let Some(message) = row.and_then(|row| row.message.as_ref()) { span { (message) } }
+            @if let Some(words) = state.words() { span { (words) } }
         }
     }
 }
 
 fn etcd(one: &Overview<'_>) -> Markup {
     let view = &one.cluster.view;
-    let Some((health, status)) = one.report.etcd.as_ref().zip(one.cluster.etcd_status()) else {
+    let Some((health, status)) = one.report.etcd.as_ref().zip(one.cluster.view.etcd_status())
+    else {
         let why = match &view.etcd {
             Err(why) => format!("Its EtcdCluster cannot be read: {why}"),
             _ if view
@@ -201,7 +201,7 @@ fn certificates(one: &Overview<'_>) -> Markup {
             expiries: expiries.collect(),
         }
     }
-    let status = one.cluster.status();
+    let status = one.cluster.view.status();
     let machines = status.into_iter().flat_map(|status| &status.machines);
     let mut lanes: Vec<_> = machines
         .map(|row| lane(&row.name, &row.served_certificates))
@@ -290,7 +290,7 @@ fn workers(one: &Overview<'_>) -> Markup {
 }
 
 fn decisions(one: &Overview<'_>) -> Markup {
-    let etcd = one.cluster.etcd_status();
+    let etcd = one.cluster.view.etcd_status();
     let decisions = etcd.map_or(&[][..], |etcd| &etcd.decisions);
     let machine = |id: &str| {
         let mut members = etcd?.members.iter();

@@ -8,8 +8,8 @@ use maud::{Markup, html};
 
 use super::frame::class;
 use crate::cli::output::Tone;
-use crate::cli::status::overview::span;
 use crate::crd::{MemberRole, MemberStatus};
+use crate::report::span;
 
 /// A certificate that expires within this time stands out.
 const SOON: SignedDuration = SignedDuration::from_hours(30 * 24);

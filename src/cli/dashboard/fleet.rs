@@ -5,8 +5,9 @@ use maud::{Markup, html};
 use super::frame::{Frame, address, badge, bar, capitalized, class};
 use crate::cli::output::Tone;
 use crate::cli::status::nothing_in;
-use crate::cli::status::overview::{Fleet, Overview};
+use crate::cli::status::overview::Overview;
 use crate::domain::untrusted;
+use crate::ops::observe::Fleet;
 
 /// Most characters of a message here. The cluster's page has all of it.
 const EXCERPT: usize = 200;
@@ -74,22 +75,15 @@ fn link(one: &Overview<'_>) -> Markup {
     }
 }
 
-fn cause(one: &Overview<'_>) -> Option<String> {
-    if let Some(warning) = one.report.warnings.first() {
-        return Some(warning.message.clone());
-    }
-    let machine = one.report.unready_machines.last()?;
-    Some(format!("{}: {}", machine.name, machine.message.as_ref()?))
-}
-
 fn card(one: &Overview<'_>) -> Markup {
     html! {
         article.card.(class(one.health)) {
             h2 { (badge(one.health)) (link(one)) }
             p.state { (capitalized(&untrusted(&one.state(), EXCERPT))) }
-            // What "below" refers to.
-            @if let Some(cause) = cause(one) { p { (untrusted(&cause, EXCERPT)) } }
-            @for action in one.actions().take(2) { p.muted { (capitalized(&untrusted(action, EXCERPT))) } }
+            @for finding in one.report.findings.iter().take(2) {
+                p { (capitalized(&untrusted(&finding.message, EXCERPT))) }
+                @if let Some(evidence) = finding.evidence.first() { p.muted { (untrusted(evidence, EXCERPT)) } }
+            }
             p.figures {
                 span { (untrusted(&one.versions(), EXCERPT)) }
                 span { "machines " b { (one.machines()) } }

@@ -4,6 +4,7 @@ use maud::{DOCTYPE, Markup, html};
 
 use crate::cli::output::{Title, Tone};
 use crate::cli::plan::Progress;
+pub(super) use crate::report::diagnosis::capitalized;
 
 /// Which seed, and which part of it, the pages show.
 pub(super) struct Frame {
@@ -68,15 +69,8 @@ pub(super) fn class(tone: Tone) -> &'static str {
     }
 }
 
-/// Each tone has its own sign, for those who cannot tell the colours apart.
 pub(super) fn badge(tone: Tone) -> Markup {
-    let sign = match tone {
-        Tone::Critical => "✕",
-        Tone::Warning => "!",
-        Tone::Progressing => "›",
-        Tone::Healthy => "✓",
-    };
-    html! { span.badge.(class(tone)) role="img" aria-label=(class(tone)) { (sign) } }
+    html! { span.badge.(class(tone)) role="img" aria-label=(class(tone)) { (tone.sign()) } }
 }
 
 /// One segment for each machine.
@@ -92,15 +86,4 @@ pub(super) fn bar(progress: Progress) -> Markup {
             @for index in 0..segments { i.done[index < done].now[(done..begun).contains(&index)] {} }
         }
     }
-}
-
-/// As a sentence, unless it begins with a name such as etcd or cp-1.
-pub(super) fn capitalized(text: &str) -> String {
-    let word = text.split(' ').next().unwrap_or_default();
-    if word.starts_with("etcd") || word.contains(|c: char| c.is_ascii_digit()) {
-        return text.to_owned();
-    }
-    let mut characters = text.chars();
-    let first = characters.next().into_iter().flat_map(char::to_uppercase);
-    first.chain(characters).collect()
 }

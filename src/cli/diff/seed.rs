@@ -13,6 +13,7 @@ use serde::de::DeserializeOwned;
 
 use crate::cli::reason;
 use crate::cli::seed::{ConnectError, connect};
+use crate::context::Context;
 use crate::crd::{ControlPlane, EtcdCluster, NodePool};
 use crate::kube_ext::guarded::Guarded;
 use crate::kube_ext::read::{Foreign, get_opt};
@@ -31,6 +32,7 @@ pub(in crate::cli) enum SeedError {
 
 /// Reads the objects of `new` that exist, and adds to `new` what it leaves as it is.
 pub(in crate::cli) async fn read(
+    context: &Context,
     new: &mut Manifest,
     namespace: Option<String>,
 ) -> Result<Manifest, SeedError> {
@@ -40,7 +42,7 @@ pub(in crate::cli) async fn read(
         }
         (given, wanted) => given.or(wanted),
     };
-    let (client, namespace) = connect(namespace).await?;
+    let (client, namespace) = connect(context, namespace).await?;
     new.set_namespace(&namespace);
     let seed = Seed { client, namespace };
     let wanted = new.names();

@@ -12,7 +12,7 @@ use kube::ResourceExt;
 
 use super::noticed::{Served, noticed};
 use super::prediction::{Prediction, Sides, once_installed, reboots, with_reports};
-use super::text::{Machines, View, next_kubelet, phase_in_words};
+use super::text::{Machines, View, phase_in_words};
 use crate::cli::output::Title;
 use crate::cli::{diff, objects};
 use crate::controllers::control_plane::plan::upgrade;
@@ -20,6 +20,7 @@ use crate::controllers::etcd_cluster::plan::rollout as etcd_rollout;
 use crate::crd::{ControlPlane, EtcdCluster, MachineStatus, RolloutPhase, RolloutStatus};
 use crate::domain::Machine;
 use crate::ops::manifest::Manifest;
+use crate::report::view::next_kubelet;
 use crate::resolve::control_plane::{Inputs, Resolved, references, resolve};
 use crate::rollout::group::{
     ApiServerState, GroupMachine, MachineGroup, MemberState, NodeState, Role,

@@ -9,11 +9,11 @@ use super::noticed::{Served, noticed};
 use crate::cli::output::Title;
 use crate::conditions::{UP_TO_DATE, is_true};
 use crate::crd::{
-    ControlPlane, EtcdCluster, MachineStatus, NOT_OBSERVED, PlannedMachine, RolloutPhase,
-    RolloutPlan, RolloutStatus, RolloutStep, RolloutStrategy,
+    ControlPlane, EtcdCluster, MachineStatus, NOT_OBSERVED, RolloutPhase, RolloutPlan,
+    RolloutStatus, RolloutStep, RolloutStrategy,
 };
 use crate::report::Outcome;
-use crate::rollout::PlanStep;
+use crate::report::view::is_outdated;
 use crate::versions::etcd_minor;
 
 /// The headline if only a boot changes machines.
@@ -332,35 +332,6 @@ fn state(machine: &MachineStatus, status: &Machines<'_>) -> Option<String> {
     let is_next = next.is_some_and(|next| next.name == machine.name);
     let next = if is_next { ", next" } else { "" };
     Some(format!("outdated{next}{steps}"))
-}
-
-/// Whether a machine is outdated: by what it runs or, if that is not known, by the plan. The
-/// kubelet's binary and reboots are checked separately, because no revision contains them.
-fn is_outdated(machine: &MachineStatus, plan: Option<&RolloutPlan>) -> bool {
-    let mut planned = plan.into_iter().flat_map(|plan| &plan.machines);
-    let planned = planned.find(|planned| planned.name == machine.name);
-    match &machine.running_revision {
-        Some(running) if machine.revision.as_ref() == Some(running) => {
-            planned.is_some_and(|planned| {
-                let mut steps = PlanStep::read(&planned.steps);
-                lacks_kubelet(machine, planned) || steps.any(|step| step == PlanStep::Reboot)
-            })
-        }
-        Some(_) => true,
-        None => planned.is_some(),
-    }
-}
-
-/// Whether the machine has yet to run another kubelet.
-fn lacks_kubelet(machine: &MachineStatus, planned: &PlannedMachine) -> bool {
-    let next = next_kubelet(planned);
-    next.is_some() && next != machine.kubelet_version
-}
-
-/// Version of the kubelet that the machine gets, whether its agent fetches it or somebody installs it.
-pub(super) fn next_kubelet(planned: &PlannedMachine) -> Option<String> {
-    let version = PlanStep::read(&planned.steps).find_map(|step| step.kubelet());
-    version.map(|version| version.to_string())
 }
 
 #[cfg(test)]

@@ -1,36 +1,18 @@
 //! A control plane at a glance, with its rollout, backups and workers. JSON, the table and the dashboard all show this. Pure.
 
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 use serde::Serialize;
 
-use super::concerns;
-use super::operator::Operator;
 use crate::cli::output::{Title, Tone};
 use crate::cli::plan::{self, Rollout};
-use crate::conditions::{Conditions, Reason, STALLED, true_reason};
-use crate::controllers::backups::set_condition;
-use crate::crd::{BackupStatus, ComponentStatus, ControlPlaneStatus, EtcdClusterStatus, NodePool};
+use crate::crd::{ComponentStatus, NodePool};
+use crate::ops::observe::{Fleet, Observed};
 use crate::ops::operator::RELEASE;
-use crate::report::control_plane::{Report, View};
-use crate::report::{Outcome, Phase, Summary, node_pool};
-
-/// The objects of one control plane.
-pub struct Cluster {
-    pub view: View,
-    /// Its NodePools, or why they cannot be listed.
-    pub pools: Result<Vec<NodePool>, String>,
-    pub operator: Operator,
-}
-
-/// The control planes of a namespace or of a seed.
-#[derive(Default)]
-pub struct Fleet {
-    pub clusters: Vec<Cluster>,
-    /// Why others cannot be read. They must not hide the rest.
-    pub unreadable: Vec<String>,
-}
+use crate::report::control_plane::Report;
+use crate::report::probes::Operator;
+use crate::report::view::Backups;
+use crate::report::{Outcome, Phase, Summary, node_pool, span};
 
 impl Fleet {
     pub fn is_empty(&self) -> bool {
@@ -38,8 +20,8 @@ impl Fleet {
     }
 
     /// The most urgent first.
-    pub fn overviews(&self) -> Vec<Overview<'_>> {
-        let mut all: Vec<_> = self.clusters.iter().map(Cluster::overview).collect();
+    pub(in crate::cli) fn overviews(&self) -> Vec<Overview<'_>> {
+        let mut all: Vec<_> = self.clusters.iter().map(Observed::overview).collect();
         // What does not serve comes before what waits for an approval.
         all.sort_by_key(|one| (one.health, one.report.is_available));
         all
@@ -56,8 +38,6 @@ pub struct Overview<'a> {
     pub exit_code: u8,
     #[serde(flatten)]
     pub report: Report<'a>,
-    /// What a person has to do about backups, DNS, the network and workers.
-    pub concerns: Vec<String>,
     pub operator: &'a Operator,
     pub components: &'a [ComponentStatus],
     pub version: Option<&'a str>,
@@ -70,7 +50,7 @@ pub struct Overview<'a> {
     /// `None` if they cannot be listed.
     pub node_pools: Option<Vec<Pool>>,
     #[serde(skip)]
-    pub cluster: &'a Cluster,
+    pub cluster: &'a Observed,
 }
 
 #[derive(Serialize)]
@@ -84,53 +64,6 @@ pub struct Pool {
     pub rollout: Option<Rollout>,
 }
 
-#[derive(Serialize)]
-pub struct Backups<'a> {
-    #[serde(flatten)]
-    pub status: Option<&'a BackupStatus>,
-    /// `BackedUp`; `None` without `spec.backup`. Its time is now, so it would differ in every answer of a watch.
-    #[serde(skip)]
-    pub condition: Option<Condition>,
-}
-
-impl<'a> Backups<'a> {
-    /// `None` if Seedbed does not manage its etcd, or cannot read the EtcdCluster that it shares.
-    pub fn of(view: &'a View) -> Option<Self> {
-        let object = &view.control_plane;
-        let (spec, status) = if object.spec.has_stacked_etcd() {
-            let status = object.status.as_ref();
-            (
-                &object.spec.backup,
-                status.and_then(|one| one.backup.as_ref()),
-            )
-        } else {
-            let etcd = view.etcd.as_ref().ok()?.as_ref()?;
-            let status = etcd.status.as_ref();
-            (
-                &etcd.spec.backup,
-                status.and_then(|one| one.backup.as_ref()),
-            )
-        };
-        let mut conditions = Conditions::default();
-        // By this computer's clock, so that backups are overdue even if no operator runs.
-        set_condition(&mut conditions, spec.as_ref(), status, view.now);
-        let condition = conditions.merged(&[], None, view.now).pop();
-        Some(Self { status, condition })
-    }
-
-    pub fn newest(&self) -> Option<Timestamp> {
-        self.status?.last_time.as_ref()?.parse().ok()
-    }
-
-    /// Why the last one has failed, or that it is overdue.
-    pub fn problem(&self) -> Option<&str> {
-        let condition = self.condition.as_ref()?;
-        let reason = Reason::of(condition)?;
-        matches!(reason, Reason::BackupFailed | Reason::BackupOverdue)
-            .then_some(&*condition.message)
-    }
-}
-
 impl Pool {
     fn of(pool: &NodePool) -> Self {
         let status = pool.status.clone().unwrap_or_default();
@@ -140,7 +73,8 @@ impl Pool {
             name: pool.name_any(),
             health: match needs_action {
                 true => Tone::Critical,
-                false => tone(&summary, summary.phase == Phase::Degraded),
+                false if summary.phase == Phase::Degraded => Tone::Warning,
+                false => Tone::of_exit_code(summary.exit_code()),
             },
             summary,
             ready_workers: status.ready_replicas.unwrap_or(0),
@@ -150,54 +84,18 @@ impl Pool {
     }
 }
 
-fn tone(summary: &Summary, has_advice: bool) -> Tone {
-    let tone = Tone::of_exit_code(summary.exit_code());
-    if has_advice {
-        tone.min(Tone::Warning)
-    } else {
-        tone
-    }
-}
-
-impl Cluster {
-    pub fn status(&self) -> Option<&ControlPlaneStatus> {
-        self.view.control_plane.status.as_ref()
-    }
-
-    pub fn etcd_status(&self) -> Option<&EtcdClusterStatus> {
-        self.view.etcd.as_ref().ok()?.as_ref()?.status.as_ref()
-    }
-
-    pub fn overview(&self) -> Overview<'_> {
-        let (object, status) = (&self.view.control_plane, self.status());
-        let (mut report, backups) = (Report::of(&self.view), Backups::of(&self.view));
-        let doubt = self.operator.doubt(&report.summary, self.view.now);
-        let urgency = if doubt.is_some() {
-            Some(Tone::Critical)
-        } else {
-            self.urgency(&report)
-        };
-        report.summary = doubt.unwrap_or(report.summary);
-        let pools = self.pools.as_ref().ok();
-        let pools: Option<Vec<Pool>> = pools.map(|pools| pools.iter().map(Pool::of).collect());
-        let mut concerns = concerns::of_control_plane(&self.view);
-        let mut health = Tone::Healthy;
-        for (object, pool) in self.pools.iter().flatten().zip(pools.iter().flatten()) {
-            concerns.extend(concerns::of_pool(&self.view, object, pool));
-            if !pool.health.needs_a_person() {
-                health = health.min(pool.health);
-            }
-        }
-        let has_advice = advice(&report.summary).is_some() || !concerns.is_empty();
+impl Observed {
+    pub(in crate::cli) fn overview(&self) -> Overview<'_> {
+        let (object, status) = (&self.view.control_plane, self.view.status());
+        let report = Report::of(&self.facts());
         let expiry =
             status.and_then(|status| status.certificates.as_ref()?.earliest_expiry.as_ref());
         Overview {
             title: Title::of(object),
-            health: health.min(urgency.unwrap_or(tone(&report.summary, has_advice))),
+            health: report.health(),
             exit_code: report.summary.exit_code(),
             report,
-            concerns,
-            operator: &self.operator,
+            operator: &self.probes.operator,
             components: status.map_or(&[], |status| &status.components),
             version: status.and_then(|status| status.version.as_deref()),
             desired_version: &object.spec.version,
@@ -205,22 +103,13 @@ impl Cluster {
             endpoint: status.and_then(|status| status.endpoint.as_deref()),
             certificates_expire: expiry.and_then(|expiry| expiry.parse().ok()),
             rollout: plan::View::from(object).rollout(),
-            backups,
-            node_pools: pools,
+            backups: Backups::of(&self.view),
+            node_pools: self
+                .pools
+                .as_ref()
+                .ok()
+                .map(|pools| pools.iter().map(Pool::of).collect()),
             cluster: self,
-        }
-    }
-
-    /// Where the exit code misleads: an outage is urgent although Seedbed works on it, and what its owner holds back is not.
-    fn urgency(&self, report: &Report<'_>) -> Option<Tone> {
-        let stalled = true_reason(&self.status()?.conditions, STALLED);
-        match report.summary.phase {
-            Phase::Degraded if !report.is_available => Some(Tone::Critical),
-            Phase::Paused => Some(Tone::Warning),
-            Phase::Stalled if stalled == Some(Reason::AwaitingApproval) && report.is_available => {
-                Some(Tone::Warning)
-            }
-            _ => None,
         }
     }
 
@@ -233,19 +122,8 @@ impl Cluster {
     }
 }
 
-/// What a person has to do. A summary says "none", at times with a hint where to watch.
-pub(super) fn advice(summary: &Summary) -> Option<&str> {
-    Some(&*summary.act).filter(|act| !act.starts_with("none"))
-}
-
 /// The cells that the table and the page share. `-` stands for what is not known, or does not apply.
 impl Overview<'_> {
-    /// Everything that a person has to do.
-    pub fn actions(&self) -> impl Iterator<Item = &str> {
-        let concerns = self.concerns.iter().map(String::as_str);
-        advice(&self.report.summary).into_iter().chain(concerns)
-    }
-
     /// DNS, the network and the operator, each with its tone and state.
     pub fn services(&self) -> Vec<(Tone, &'static str, String)> {
         let service = |one: &ComponentStatus| {
@@ -327,16 +205,4 @@ impl Overview<'_> {
 
 fn or_dash(cell: Option<String>) -> String {
     cell.unwrap_or_else(|| "-".to_owned())
-}
-
-/// How long from `earlier` to `later`, in its largest unit.
-pub fn span(later: Timestamp, earlier: Timestamp) -> String {
-    let span = later.duration_since(earlier);
-    let seconds = span.as_secs().max(0);
-    match seconds {
-        0..120 => format!("{seconds} s"),
-        120..7_200 => format!("{} min", seconds / 60),
-        7_200..172_800 => format!("{} h", seconds / 3_600),
-        _ => format!("{} d", seconds / 86_400),
-    }
 }

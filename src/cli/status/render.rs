@@ -1,21 +1,23 @@
 //! The text of `seedbed status`. Pure.
 
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 
-use super::concerns;
-use super::overview::{Backups, Overview, advice, span};
-use crate::cli::output::Tone;
+use super::overview::Overview;
+use crate::cli::output::{Text, Tone};
 use crate::controllers::backups::in_words;
-use crate::crd::{MachineConfigFormat, MachineStatus, MemberStatus};
 use crate::domain::NodeName;
-use crate::objects::ledger::is_restored;
 use crate::objects::names;
 use crate::pki::secret_names;
-use crate::report::control_plane::{Report, View, summary};
+use crate::report::control_plane::Report;
+use crate::report::diagnosis::{Facts, Flags, is_script};
 use crate::report::etcd_cluster::Health;
-use crate::report::{Phase, Summary};
+use crate::report::probes::Probes;
+use crate::report::view::{Backups, View};
+use crate::report::{Phase, Summary, span};
+
+/// Most findings that are shown, and most machines of one object. JSON has all findings.
+const SHOWN: usize = 8;
 
 /// A line, and the items below it.
 struct Item {
@@ -47,73 +49,97 @@ impl Item {
 
 /// The state, what happens next and what a person has to do, in one line.
 pub fn headline(view: &View) -> String {
-    line(view, &summary(view), &concerns::of_control_plane(view))
+    line(
+        view,
+        &Report::of(&Facts::new(
+            view,
+            &[],
+            &Probes::default(),
+            &Flags::default(),
+        )),
+    )
 }
 
-fn line(view: &View, summary: &Summary, concerns: &[String]) -> String {
-    let actions: Vec<&str> = advice(summary)
-        .into_iter()
-        .chain(concerns.iter().map(String::as_str))
-        .collect();
-    let (name, Summary { is, next, act, .. }) = (view.name(), summary);
-    match (summary.phase, &*actions.join("; ")) {
-        (Phase::Ready, "") if view.rotation().is_none() => format!("{name} is healthy."),
-        (Phase::Ready, "") => format!("{name} is {is} ({next})."),
-        (Phase::Ready, act) => {
-            format!("{name} is running, but needs attention. Action needed: {act}.")
+fn verdict(view: &View, report: &Report<'_>) -> String {
+    let state = match (report.summary.phase, report.health()) {
+        (Phase::Ready, Tone::Healthy) => "healthy",
+        (Phase::Ready | Phase::Changing, Tone::Progressing) if view.rotation().is_some() => {
+            "renewing its keys"
         }
-        (_, "") => format!("{name} is {is}. Next: {next}. Action needed: {act}."),
-        (_, act) => format!("{name} is {is}. Next: {next}. Action needed: {act}."),
+        (Phase::Ready, Tone::Progressing) => "running, and a change is under way",
+        (Phase::Ready, _) => "running, but needs attention",
+        _ => &report.summary.is,
+    };
+    format!("{} is {state}.", view.name())
+}
+
+fn line(view: &View, report: &Report<'_>) -> String {
+    let (verdict, Summary { phase, next, .. }) = (verdict(view, report), &report.summary);
+    let worst = report
+        .findings
+        .first()
+        .filter(|it| it.severity.needs_a_person());
+    match (phase, worst.map(|it| it.in_one_line())) {
+        (Phase::Ready, None) => verdict,
+        (Phase::Ready, Some(act)) => format!("{verdict} Action needed: {act}."),
+        (_, act) => format!(
+            "{verdict} Next: {next}. Action needed: {}.",
+            act.as_deref().unwrap_or("none")
+        ),
     }
 }
 
 impl Overview<'_> {
     /// As [`headline`], for the whole cluster.
     pub fn headline(&self) -> String {
-        match (self.report.summary.phase, self.health) {
-            (Phase::Ready, Tone::Progressing) => format!(
-                "{} is running, and its workers are changing.",
-                self.cluster.view.name()
-            ),
-            _ => line(&self.cluster.view, &self.report.summary, &self.concerns),
-        }
+        line(&self.cluster.view, &self.report)
     }
 
     /// As [`render`], for the whole cluster.
-    pub fn render(&self) -> String {
-        let pools = self.node_pools.iter().flatten().map(|pool| {
-            let text = format!(
+    pub(super) fn render(&self) -> Text {
+        let pools = self.node_pools.iter().flatten().map(|pool| Item {
+            text: format!(
                 "Workers of {}: {} of {} ready",
                 pool.name, pool.ready_workers, pool.workers
-            );
-            let below = (pool.ready_workers < pool.workers).then(|| Item::leaf(&pool.summary.is));
-            Item {
-                text,
-                below: Vec::from_iter(below),
-            }
+            ),
+            below: states(&self.report, Some(&pool.name)),
         });
         let services = self
             .services()
             .into_iter()
             .map(|(_, name, state)| Item::leaf(format!("{name}: {state}")));
         text(
-            &self.cluster.view,
+            &self.cluster.facts(),
             &self.report,
-            &self.headline(),
             pools.chain(services).collect(),
         )
     }
 }
 
-/// The whole text: the headline, a tree, and commands for what to do now.
+/// The whole text: the verdict, the findings, and a tree.
 pub fn render(view: &View) -> String {
-    text(view, &Report::of(view), &headline(view), Vec::new())
+    let (probes, flags) = Default::default();
+    let facts = Facts::new(view, &[], &probes, &flags);
+    text(&facts, &Report::of(&facts), Vec::new()).written(false)
 }
 
 /// `others` are the parts of the cluster beside its control plane.
-fn text(view: &View, report: &Report<'_>, headline: &str, others: Vec<Item>) -> String {
+fn text(facts: &Facts<'_>, report: &Report<'_>, others: Vec<Item>) -> Text {
+    let (view, mut text) = (facts.view, Text::default());
+    text.push_headed(report.health(), &(verdict(view, report) + "\n\n"));
+    for finding in report.findings.iter().take(SHOWN) {
+        text.push_headed(finding.severity, &format!("{finding}\n"));
+    }
+    if let Some(more @ 1..) = report.findings.len().checked_sub(SHOWN) {
+        text.push(&format!(
+            "… and {more} more; -o yaml lists all findings.\n\n"
+        ));
+    }
+    if facts.probes.operator.is_stopped() || facts.probes.refusal.is_some() {
+        text.push("The operator's last report, which may be out of date:\n");
+    }
     let root = control_plane(view, report, others);
-    let mut out = format!("{headline}\n\n{}\n", root.text);
+    let mut out = format!("{}\n", root.text);
     root.write("", &mut out);
     boot_commands(view, &report.to_boot, &mut out);
     let is_seed = view
@@ -124,7 +150,8 @@ fn text(view: &View, report: &Report<'_>, headline: &str, others: Vec<Item>) -> 
     if report.is_available && is_seed.is_none() {
         kubeconfig_command(view, &mut out);
     }
-    out
+    text.push(&out);
+    text
 }
 
 fn control_plane(view: &View, report: &Report<'_>, others: Vec<Item>) -> Item {
@@ -137,16 +164,10 @@ fn control_plane(view: &View, report: &Report<'_>, others: Vec<Item>) -> Item {
     if let Some(created) = &object.metadata.creation_timestamp {
         text += &format!(", created {} ago", span(view.now, created.0));
     }
-    let mut below: Vec<Item> = report.warnings.iter().copied().map(condition).collect();
-    below.extend([etcd(view, report.etcd.as_ref()), machines(view, report)]);
+    let mut below = vec![etcd(view, report.etcd.as_ref()), machines(view, report)];
     below.extend(others);
     below.push(certificates(view));
     below.extend(secrets(view, report));
-    let failing = status.iter().flat_map(|status| &status.failing_pods);
-    below.extend(failing.map(|pod| {
-        let (name, node) = (&pod.name, &pod.node);
-        Item::leaf(format!("Pod {name} on {node} {}", pod.message))
-    }));
     below.extend(backups(view));
     below.extend(virtual_ip(view).into_iter().chain(kept(view)));
     Item { text, below }
@@ -169,10 +190,9 @@ fn backups(view: &View) -> Option<Item> {
             row.last.as_ref()?
         ))
     });
-    let below = match said.status.as_str() {
-        "False" => Some(condition(&said)),
-        _ => (!said.message.is_empty()).then(|| Item::leaf(said.message)),
-    };
+    // A finding has the reason of a failure.
+    let below =
+        (said.status != "False" && !said.message.is_empty()).then(|| Item::leaf(said.message));
     // The store may have some that cannot be listed.
     let has_failed = row.is_some_and(|row| row.failure.is_some());
     let none = if has_failed { "none known" } else { "none yet" };
@@ -233,14 +253,6 @@ fn kept(view: &View) -> Option<Item> {
     )))
 }
 
-/// Its type and reason are for programs, unless there is nothing else to show.
-fn condition(condition: &Condition) -> Item {
-    Item::leaf(match condition.message.as_str() {
-        "" => format!("{}: {}", condition.type_, condition.reason),
-        message => message.to_owned(),
-    })
-}
-
 fn etcd(view: &View, health: Option<&Health<'_>>) -> Item {
     let spec = &view.control_plane.spec;
     let own = view.control_plane.name_any();
@@ -266,42 +278,36 @@ fn etcd(view: &View, health: Option<&Health<'_>>) -> Item {
     if let Some(leader) = view.members().iter().find(|it| it.leader == Some(true)) {
         text += &format!(", {} leads", leader.display_name());
     }
-    let mut below: Vec<Item> = health.problem.into_iter().map(condition).collect();
-    below.extend(health.unhealthy.iter().copied().map(member));
-    Item { text, below }
-}
-
-fn member(member: &MemberStatus) -> Item {
-    let mut text = format!(
-        "{}: {}",
-        member.display_name(),
-        member.message.as_deref().unwrap_or("healthy")
-    );
-    if !member.alarms.is_empty() {
-        text += &format!("; alarms: {}", member.alarms.join(", "));
+    let below = health
+        .problem
+        .filter(|it| it.type_ != crate::conditions::STALLED && !view.changes_in_place());
+    Item {
+        text,
+        below: Vec::from_iter(below.map(|it| Item::leaf(&it.message))),
     }
-    Item::leaf(text)
 }
 
 fn machines(view: &View, report: &Report<'_>) -> Item {
     let replicas = view.control_plane.spec.replicas;
     let mut text = format!("Machines: {} of {replicas} ready", report.ready_machines);
-    let unready = report.unready_machines.iter().copied();
-    let mut below: Vec<Item> = unready.map(machine).collect();
-    if let Some(waiting) = view.unjoined() {
-        below.extend(waiting.map(|one| Item::leaf(format!("{}: has not joined", one.name))));
-    } else if report.spares > 0 {
+    if report.spares > 0 && !view.is_short() {
         text += &format!(", {} spare", report.spares);
     }
-    Item { text, below }
+    Item {
+        text,
+        below: states(report, None),
+    }
 }
 
-fn machine(machine: &MachineStatus) -> Item {
-    let message = machine
-        .message
-        .as_deref()
-        .unwrap_or("nothing is known of it yet");
-    Item::leaf(format!("{}: {message}", machine.name))
+/// The machines of a pool, or of the control plane, that do not simply serve.
+fn states(report: &Report<'_>, pool: Option<&String>) -> Vec<Item> {
+    let own = report
+        .machines
+        .iter()
+        .filter(|it| it.pool.and_then(|it| it.metadata.name.as_ref()) == pool);
+    own.filter_map(|it| Some(Item::leaf(format!("{} {}", it.name, it.state.words()?))))
+        .take(SHOWN)
+        .collect()
 }
 
 fn certificates(view: &View) -> Item {
@@ -349,28 +355,13 @@ fn secrets(view: &View, report: &Report<'_>) -> Option<Item> {
 
 /// Lists the Secrets of machines that have not booted yet.
 pub fn boot_commands(view: &View, unbooted: &[NodeName], out: &mut String) {
-    let Some(first) = unbooted.first() else {
+    let Some(first) = unbooted
+        .first()
+        .filter(|_| !is_script(view.control_plane.spec.machine_config.as_ref()))
+    else {
         return;
     };
-    if is_restored(view.etcd.as_ref().ok().and_then(Option::as_ref)) {
-        *out += "\nA machine that has its disk from before the restore only has to be turned on. The rest is for new or erased ones.\n";
-    }
-    let object = &view.control_plane;
-    let format = object
-        .spec
-        .machine_config
-        .as_ref()
-        .and_then(|config| config.format);
-    if format == Some(MachineConfigFormat::Script) {
-        let (name, namespace) = (object.name_any(), object.namespace().unwrap_or_default());
-        let machines: Vec<&str> = unbooted.iter().map(NodeName::as_str).collect();
-        let machines = machines.join(" ");
-        *out += &format!(
-            "\nTo set them up over SSH:\n  seedbed deliver {name} {machines} -n {namespace}\n"
-        );
-        return;
-    }
-    *out += "\nBoot each machine with the user data in its Secret, key \"value\":\n";
+    *out += "\nThe user data is in these Secrets, under the key \"value\":\n";
     let inventory = &view.control_plane.spec.machines;
     let address = |machine: &NodeName| {
         let listed = inventory.iter().find(|m| m.name == machine.as_str());

@@ -128,8 +128,7 @@ pub async fn probe(
         }
         let left = leftovers::take_back(object, &client, context).await?;
         live.problems.extend(left.problems);
-        live.leaving = left.leaving;
-        live.held_drain = left.held_drain;
+        (live.leaving, live.held_drain) = (left.leaving, left.held_drain);
     }
     Ok(live)
 }

@@ -39,7 +39,7 @@ pub use plan::keyspaces::shared;
 pub use plan::keyspaces::tests::recorded_of;
 pub use plan::membership::words as operation_in_words;
 pub(crate) use status::SMALL_DB_BYTES;
-pub(crate) use wording::decision_in_words;
+pub(crate) use wording::{decision_in_words, plain_reason};
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -59,6 +59,15 @@ pub(super) fn is_wait(why: &str) -> bool {
     why.starts_with("waiting ")
 }
 
+/// The `because` of a stored decision, for people.
+pub(crate) fn plain_reason(because: &str) -> &str {
+    if because == CLOSED {
+        "the restart is over"
+    } else {
+        because
+    }
+}
+
 /// A stored decision as one sentence. `machine` finds the machine of a member ID.
 pub(crate) fn decision_in_words(
     decision: &Decision,

@@ -28,7 +28,6 @@ use crate::objects::names::ROLE_CONTROL_PLANE;
 use crate::pki::KeyPair;
 use crate::pki::inventory::{OperatorIdentity, operator_client};
 use crate::pki::issue::issue_leaf;
-use crate::runtime::clock::Clock;
 use crate::workload::client::CALL_DEADLINE;
 use crate::workload::{Desired, node_marks, readyz, would_write};
 
@@ -104,7 +103,7 @@ impl Workload {
         };
         let (spec, now) = (
             operator_client(OperatorIdentity::WorkloadAdmin),
-            Clock::system().now(),
+            ssh.context.clock.now(),
         );
         let identity = issue_leaf(&spec, &ca, KeyAlgorithm::EcdsaP256, VALIDITY, now)
             .map_err(|error| format!("{}: ca.crt and ca.key cannot sign: {error}", first.name))?;

@@ -3,8 +3,8 @@
 use std::fmt::Display;
 
 use super::Result;
+use crate::context::Context;
 use crate::domain::untrusted;
-use crate::reporter::say;
 
 /// What people are told. Machines have written parts of it.
 #[derive(Default)]
@@ -23,12 +23,12 @@ impl Findings {
     }
 
     /// Prints the notes. Fails with the obstacles.
-    pub(super) fn tell(&self) -> Result<()> {
-        self.tell_after("nothing was changed")
+    pub(super) fn tell(&self, context: &Context) -> Result<()> {
+        self.tell_after(context, "nothing was changed")
     }
 
     /// The same once something was `done`.
-    pub(super) fn tell_after(&self, done: &str) -> Result<()> {
+    pub(super) fn tell_after(&self, context: &Context, done: &str) -> Result<()> {
         // Most machines have the same to say.
         let mut notes: Vec<(Vec<&str>, &str)> = Vec::new();
         for (about, text) in self
@@ -42,8 +42,13 @@ impl Findings {
             }
         }
         for (all, text) in notes {
-            say("note", &format!("{}: {text}", shortened(&all)));
+            context.say("note", &format!("{}: {text}", shortened(&all)));
         }
+        self.refuse(done)
+    }
+
+    /// Fails with the obstacles, if there are any.
+    pub(super) fn refuse(&self, done: &str) -> Result<()> {
         let lines = self.obstacles.iter().flat_map(|text| text.lines());
         let lines: String = lines
             .map(|line| format!("\n  {}", untrusted(line, 1024)))

@@ -109,7 +109,7 @@ pub(super) fn of_machines(machines: &[Found]) -> Result<()> {
         );
         findings.obstacle("the control plane", text);
     }
-    findings.tell()
+    findings.refuse("nothing was changed")
 }
 
 fn not_of_kubeadm(found: &Found) -> Option<String> {

@@ -16,14 +16,13 @@ use crate::pki::inventory::kubelet_client;
 use crate::pki::issue::issue_leaf;
 use crate::pki::secret_names::PkiSecret;
 use crate::pki::{Ca, valid_until};
-use crate::runtime::clock::Clock;
 
 /// How long API servers may take to come back with new certificates.
 const REVIVAL: Duration = Duration::from_secs(300);
 
 /// Replaces the certificates that have expired, and waits for the API servers.
 pub(super) async fn revive(survey: &Survey, review: &Review, ssh: &Ssh) -> Result<()> {
-    let (control_plane, clock) = (review.control_plane(), Clock::system());
+    let (control_plane, clock) = (review.control_plane(), ssh.context.clock.clone());
     let ca = review.keys.0.get(&PkiSecret::Ca(Ca::Cluster));
     let ca = signer("ca", ca.ok_or("the cluster has no CA")?)?;
     let mut scripts = Vec::new();
@@ -54,7 +53,7 @@ pub(super) async fn revive(survey: &Survey, review: &Review, ssh: &Ssh) -> Resul
     };
     let hint = "The certificates are new. Give every machine of the control plane, see journalctl -u kubelet there, and run the \
                 same command again";
-    Ok(Waiter::new(&control_plane.name, REVIVAL)
+    Ok(Waiter::new(&ssh.context, &control_plane.name, REVIVAL)
         .hint(hint)
         .until(are_ready)
         .await?)

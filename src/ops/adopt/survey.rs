@@ -19,7 +19,6 @@ use crate::machine::{KUBELET_FILES, NodeFile};
 use crate::ops::inventory::Inventory;
 use crate::ops::manifest::Manifest;
 use crate::ops::{connect, told};
-use crate::reporter::{say, show_if_slow};
 
 const READ: &str = include_str!("read.sh");
 const LOOK: &str = concat!(include_str!("look.sh"), include_str!("read.sh"));
@@ -60,7 +59,8 @@ impl Survey {
         let nodes = match survey.workload(ssh).await? {
             Some(workload) => Some(api::nodes(&workload.client).await?),
             None if args.hosts.is_empty() => {
-                let listed = async { api::nodes(&connect::connect(None).await?.0).await };
+                let listed =
+                    async { api::nodes(&connect::connect(&ssh.context, None).await?.0).await };
                 let or_else = |error: Box<dyn std::error::Error>| {
                     format!("{}; or give the machines as HOST", told(&*error))
                 };
@@ -141,13 +141,15 @@ impl Survey {
                 .map_err(|error| failed(told(&error)))?;
             asked.push(async move {
                 let about = name.as_ref().unwrap_or(destination);
-                let found = show_if_slow(
-                    about,
-                    "reading its files",
-                    read(&session, destination, paths),
-                )
-                .await
-                .map_err(|error| failed(told(&*error)))?;
+                let found = ssh
+                    .context
+                    .show_if_slow(
+                        about,
+                        "reading its files",
+                        read(&session, destination, paths),
+                    )
+                    .await
+                    .map_err(|error| failed(told(&*error)))?;
                 match name.as_ref().is_none_or(|name| *name == found.name) {
                     true => Ok((found, session)),
                     false => Err(failed(format!(
@@ -182,7 +184,7 @@ impl Survey {
                     calls?
                 );
                 Some(async move {
-                    say(&found.name, what);
+                    session.context.say(&found.name, what);
                     let done = session.run("exec sh", &[], script.as_bytes()).await;
                     done.map(drop).map_err(|error| {
                         format!(

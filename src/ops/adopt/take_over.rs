@@ -28,8 +28,6 @@ use crate::ops::seed::Seed;
 use crate::ops::state::State;
 use crate::ops::transfer::transfer;
 use crate::ops::wait::Waiter;
-use crate::reporter::{confirm, show_if_slow, step};
-use crate::runtime::clock::Clock;
 
 /// Returns what to tell the user.
 pub(crate) async fn take_over(
@@ -37,6 +35,7 @@ pub(crate) async fn take_over(
     mut manifest: Manifest,
     ssh: &Ssh,
 ) -> Result<String> {
+    let context = &ssh.context;
     obstacles::of_manifest(&manifest)?;
     apply::check(&manifest)?;
     apply::note(&mut manifest);
@@ -46,7 +45,7 @@ pub(crate) async fn take_over(
     );
     let outside = args
         .seed
-        .map(|path| Seed::of(path, "--seed", &namespace))
+        .map(|path| Seed::of(context, path, "--seed", &namespace))
         .transpose()?;
     let program = outside
         .is_none()
@@ -61,43 +60,45 @@ pub(crate) async fn take_over(
     ))
     .await?;
 
-    let seed = outside.unwrap_or_else(|| Seed::over(workload.client.clone(), &namespace));
+    let seed = outside.unwrap_or_else(|| Seed::over(context, workload.client.clone(), &namespace));
     let mut state = None;
     if let Some(program) = &program {
         let state = state.insert(State::at(args.state.clone(), &name));
         state.lock()?;
-        state.add_recipients(args.recipients, &manifest)?;
-        step(
-            "install the operator",
-            install(&manifest, &review, &workload, program, state, ssh),
-        )
-        .await?;
+        state.add_recipients(context, args.recipients, &manifest)?;
+        context
+            .step(
+                "install the operator",
+                install(&manifest, &review, &workload, program, state, ssh),
+            )
+            .await?;
         let annotations = manifest.control_planes[0].annotations_mut();
         annotations.insert(ANNOTATION_PROTECTED.to_owned(), "true".to_owned());
     }
-    step("label the Nodes", marks::nodes(&workload, &review)).await?;
-    step("mark kube-proxy", marks::kube_proxy(&workload, &review)).await?;
-    let said = step(
-        "store the keys",
-        transfer(capsule(&manifest, &review)?, None, &seed),
-    )
-    .await?;
-    step("read the keys back", read_back(&seed, &survey, &mut review)).await?;
-    step(
-        "add the agents",
-        add_agents(args, &manifest, &survey, &review, &seed, ssh),
-    )
-    .await?;
-    step(
-        "wait for the operator",
-        settled(&seed, &manifest, review.renews),
-    )
-    .await?;
+    context
+        .step("label the Nodes", marks::nodes(&workload, &review))
+        .await?;
+    context
+        .step("mark kube-proxy", marks::kube_proxy(&workload, &review))
+        .await?;
+    let store = transfer(capsule(&manifest, &review)?, None, &seed);
+    let said = context.step("store the keys", store).await?;
+    context
+        .step("read the keys back", read_back(&seed, &survey, &mut review))
+        .await?;
+    let agents = add_agents(args, &manifest, &survey, &review, &seed, ssh);
+    context.step("add the agents", agents).await?;
+    context
+        .step(
+            "wait for the operator",
+            settled(&seed, &manifest, review.renews),
+        )
+        .await?;
     let Some(state) = state else {
         return Ok(said);
     };
     let save = async || state.refresh(&seed.client(), &name, &namespace).await;
-    Waiter::new(&name, TIMEOUT).until(save).await?;
+    Waiter::new(context, &name, TIMEOUT).until(save).await?;
     Ok(state.summary(&name))
 }
 
@@ -108,7 +109,7 @@ async fn read_back(seed: &Seed, survey: &Survey, review: &mut Review) -> Result<
         let stored = seed.get::<Secret>(&secret.name(&name)).await?;
         *data = stored.and_then(|stored| stored.data).unwrap_or_default();
     }
-    review.compare(&survey.machines, Clock::system().now())
+    review.compare(&survey.machines, seed.context.clock.now())
 }
 
 /// Looks, and asks. A cluster with expired certificates is brought back, and looked at again. `program` is to become its image.
@@ -125,12 +126,16 @@ async fn confirmed(
         let survey = Survey::of(manifest, ssh).await?;
         obstacles::of_machines(&survey.machines)?;
         let workload = survey.workload(ssh).await?;
-        let examined = examine(manifest, &survey, workload.as_ref());
-        let mut review = show_if_slow(&name, COMPARING, examined).await?;
+        let examined = examine(&ssh.context, manifest, &survey, workload.as_ref());
+        let mut review = ssh.context.show_if_slow(&name, COMPARING, examined).await?;
         let is_known = match (outside, &workload) {
             (Some(seed), _) => seed.get::<ControlPlane>(&name).await?.is_some(),
             (None, Some(own)) if own.has_kinds().await? => {
-                let seed = Seed::over(own.client.clone(), &review.control_plane().namespace);
+                let seed = Seed::over(
+                    &ssh.context,
+                    own.client.clone(),
+                    &review.control_plane().namespace,
+                );
                 seed.get::<ControlPlane>(&name).await?.is_some()
             }
             (None, _) => false,
@@ -151,16 +156,19 @@ async fn confirmed(
         }
         if is_confirmed {
             review.findings.notes.retain(|note| !told.contains(note));
-            (review.findings).tell_after("the cluster has new certificates, but is not adopted")?;
+            (review.findings).tell_after(
+                &ssh.context,
+                "the cluster has new certificates, but is not adopted",
+            )?;
         } else {
-            review.findings.tell()?;
+            review.findings.tell(&ssh.context)?;
             told.clone_from(&review.findings.notes);
             let to = outside.map_or_else(
                 || "the cluster itself, which gets the operator".to_owned(),
                 Seed::to_string,
             );
             let count = survey.machines.len();
-            confirm(
+            ssh.context.confirm(
                 &format!("Store the keys of {name} in {to}, and add agents to {count} machines?"),
                 args.has_agreed,
             )?;
@@ -172,7 +180,11 @@ async fn confirmed(
                     "new certificates count as expired; correct this computer's clock".into(),
                 );
             }
-            _ => step("renew the certificates", revive(&survey, &review, ssh)).await?,
+            _ => {
+                ssh.context
+                    .step("renew the certificates", revive(&survey, &review, ssh))
+                    .await?
+            }
         }
         is_confirmed = true;
     }
@@ -221,7 +233,11 @@ async fn add_agents(
         for host in &inventory.hosts {
             // An adoption restarts no kubelet.
             targets
-                .push_mut(inventory.awaited_target(&secrets, host).await?)
+                .push_mut(
+                    inventory
+                        .awaited_target(&ssh.context, &secrets, host)
+                        .await?,
+                )
                 .node = NodeState::Fine;
         }
     }

@@ -73,7 +73,7 @@ fn look(machines: &[Found], days: i64) -> Result<(String, Review), String> {
         let mut draft = Draft::new("prod", "clusters", machines, &Stored::default())?;
         draft.fit(now)?;
         let review = Review::new(&mut draft.manifest()?, machines, now)?;
-        review.findings.tell()?;
+        review.findings.refuse("nothing was changed")?;
         super::Result::<_>::Ok((draft.text()?, review))
     };
     all().map_err(|error| error.to_string())

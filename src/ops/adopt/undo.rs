@@ -15,6 +15,7 @@ use super::api::{Workload, nodes};
 use super::survey::{AT_ONCE, Survey, inventories};
 use super::{Request, Result, obstacles};
 use crate::conditions::Reason;
+use crate::context::Context;
 use crate::crd::{ControlPlane, EtcdCluster, NodePool, all_crds};
 use crate::deliver::Ssh;
 use crate::kube_ext::call::reason;
@@ -26,7 +27,6 @@ use crate::ops::transfer::check::is_at_rest;
 use crate::ops::wait::{Wait, Waiter};
 use crate::pki::Ca;
 use crate::pki::secret_names;
-use crate::reporter::say;
 use crate::workload::{node_label_policy, node_pool_objects};
 
 const GIVEN_BACK: (&str, &str) = (ANNOTATION_MOVED_TO, "kubeadm, by seedbed adopt --undo");
@@ -45,8 +45,8 @@ pub(crate) async fn undo(args: &Request<'_>, manifest: &Manifest, ssh: &Ssh) -> 
     let workload = survey.workload(ssh).await?;
     let workload = workload.ok_or("no API server is ready; repair the cluster first")?;
     let seed = match args.seed {
-        Some(path) => Seed::of(path, "--seed", &namespace)?,
-        None => Seed::over(workload.client.clone(), &namespace),
+        Some(path) => Seed::of(&ssh.context, path, "--seed", &namespace)?,
+        None => Seed::over(&ssh.context, workload.client.clone(), &namespace),
     };
     let object = match args.seed.is_some() || workload.has_kinds().await? {
         true => seed.get::<ControlPlane>(&name).await?,
@@ -58,7 +58,7 @@ pub(crate) async fn undo(args: &Request<'_>, manifest: &Manifest, ssh: &Ssh) -> 
         .await?;
     let uninstalls = args.seed.is_none() && !is_shared(&workload.client, &name, &namespace).await?;
     let count = survey.machines.len();
-    crate::reporter::confirm(
+    ssh.context.confirm(
         &format!("Remove Seedbed from {count} machines, and {name} with its keys from {seed}?"),
         args.has_agreed,
     )?;
@@ -78,7 +78,7 @@ pub(crate) async fn undo(args: &Request<'_>, manifest: &Manifest, ssh: &Ssh) -> 
         },
     ];
     let all = survey.each().map(|(found, session)| async move {
-        say(&found.name, "removing the agent");
+        ssh.context.say(&found.name, "removing the agent");
         let done = session.run(include_str!("undo.sh"), &arguments, &[]).await;
         done.map(drop)
             .map_err(|error| format!("{}: {error}\nThen run the same command again.", found.name))
@@ -87,19 +87,19 @@ pub(crate) async fn undo(args: &Request<'_>, manifest: &Manifest, ssh: &Ssh) -> 
         .buffer_unordered(AT_ONCE)
         .try_collect::<()>()
         .await?;
-    unmark(&workload.client).await?;
+    unmark(&ssh.context, &workload.client).await?;
     if let Some((object, pools)) = objects {
         seed.delete_copies(&object).await?;
         for secret in ["files", "etcd-client"] {
-            delete(&seed.client(), &json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": format!("{name}-{secret}"), "namespace": namespace}})).await?;
+            delete(&ssh.context, &seed.client(), &json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": format!("{name}-{secret}"), "namespace": namespace}})).await?;
         }
         // It is held, or it would drain the Nodes of a pool that is gone.
         for one in pools.iter().map(|pool| json!(pool)).chain([json!(object)]) {
-            delete(&seed.client(), &one).await?;
+            delete(&ssh.context, &seed.client(), &one).await?;
         }
     }
     if uninstalls {
-        uninstall(&workload.client, &namespace).await?;
+        uninstall(&ssh.context, &workload.client, &namespace).await?;
     }
     Ok(format!(
         "{name} is kubeadm's again. Renew its certificates and upgrade it with kubeadm.\n"
@@ -107,8 +107,8 @@ pub(crate) async fn undo(args: &Request<'_>, manifest: &Manifest, ssh: &Ssh) -> 
 }
 
 /// Removes the operator that watches this namespace, and its definitions.
-async fn uninstall(client: &Client, namespace: &str) -> Result<()> {
-    say(RELEASE, "removing the operator");
+async fn uninstall(context: &Context, client: &Client, namespace: &str) -> Result<()> {
+    context.say(RELEASE, "removing the operator");
     let own = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}});
     let definitions = all_crds().into_iter().map(|definition| json!(definition));
     for object in operator::objects(namespace)?
@@ -116,7 +116,7 @@ async fn uninstall(client: &Client, namespace: &str) -> Result<()> {
         .chain(definitions)
         .chain([own])
     {
-        delete(client, &object).await?;
+        delete(context, client, &object).await?;
     }
     Ok(())
 }
@@ -135,7 +135,7 @@ async fn stored(
             .iter()
             .any(|it| it.files.contains_key(crate::machine::AGENT_MANIFEST));
         if has_agent {
-            say(
+            seed.context.say(
                 name,
                 &format!(
                     "warning: {seed} does not have it; if another seed manages it, give that as --seed"
@@ -220,7 +220,7 @@ async fn hold(seed: &Seed, name: &str, pools: &[NodePool], runs: bool) -> Result
 }
 
 /// Removes Seedbed's marks from the Nodes and kube-proxy, and the tokens and rights of its pools.
-async fn unmark(client: &Client) -> Result<()> {
+async fn unmark(context: &Context, client: &Client) -> Result<()> {
     let api = Api::<Node>::all(client.clone());
     for node in nodes(client).await? {
         let is_ours = |label: &&String| {
@@ -252,13 +252,13 @@ async fn unmark(client: &Client) -> Result<()> {
         .delete_collection(&DeleteParams::default(), &tokens)
         .await?;
     for rights in node_pool_objects().into_iter().chain(node_label_policy()) {
-        delete(client, &rights.object).await?;
+        delete(context, client, &rights.object).await?;
     }
     Ok(())
 }
 
 /// Deletes an object, and waits until it is gone. One of Seedbed's kinds goes only after the Secrets that it owns.
-async fn delete(client: &Client, object: &Value) -> Result<()> {
+async fn delete(context: &Context, client: &Client, object: &Value) -> Result<()> {
     let text = |pointer: &str| {
         object
             .pointer(pointer)
@@ -290,7 +290,7 @@ async fn delete(client: &Client, object: &Value) -> Result<()> {
         None => Ok(()),
     };
     let hint = "See its finalizers, and run the same command again.";
-    Ok(Waiter::new(&format!("{kind} {name}"), DELETION)
+    Ok(Waiter::new(context, &format!("{kind} {name}"), DELETION)
         .hint(hint)
         .until(is_gone)
         .await?)

@@ -49,8 +49,11 @@ impl<'a> Tunnels<'a> {
             }
         }
         let mut tunnels = Self {
-            etcd: backups::etcd(&site.ssh, keys.client(OperatorIdentity::EtcdClient)?),
-            access: keys.client(OperatorIdentity::Agent)?,
+            etcd: backups::etcd(
+                &site.ssh,
+                keys.client(OperatorIdentity::EtcdClient, site.context.clock.now())?,
+            ),
+            access: keys.client(OperatorIdentity::Agent, site.context.clock.now())?,
             ssh: &site.ssh,
             port: survey.agent_port,
             sessions,

@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::agents::{PROBE, Tunnels};
 use super::journal::{self, Approved};
-use super::{Rescue, diagnosis, founder};
+use super::{Rescue, founder};
 use crate::backup::Cause;
 use crate::controllers::etcd_cluster::plan::restored::SKIPPED_GENERATIONS;
 use crate::controllers::etcd_restore::orders::{self, Agents, order};
@@ -28,7 +28,6 @@ use crate::ops::files::{private_folder, write_file};
 use crate::ops::source::Source;
 use crate::ops::wait::{Wait, Waiter};
 use crate::ops::{Result, argument, backups, told};
-use crate::reporter::{say, step};
 use crate::versions::etcd_minor;
 
 /// How long each step waits for machines that a person has said are off.
@@ -155,7 +154,7 @@ pub(super) async fn plan(rescue: &Rescue<'_>, source: Option<&Source>) -> Result
     }
     let still_on = tunnels.still_on().await;
     if !still_on.is_empty() {
-        return Err(format!("nothing was restored: {}", diagnosis::still_on(&still_on)).into());
+        return Err(format!("nothing was restored: the other machines still reach {}; turn that off, or let this computer reach it over SSH", still_on.join(", ")).into());
     }
     let marked: BTreeSet<String> = tunnels.away.iter().map(|(name, _)| name.clone()).collect();
     let mut observed = Observed {
@@ -189,7 +188,9 @@ pub(super) async fn plan(rescue: &Rescue<'_>, source: Option<&Source>) -> Result
             }
         }
     };
-    let mut plan = Waiter::new(site.name(), TIMEOUT).until(propose).await?;
+    let mut plan = Waiter::new(&site.context, site.name(), TIMEOUT)
+        .until(propose)
+        .await?;
     let cluster_id = survey
         .own_servers()
         .find_map(|facts| facts.number::<ClusterId>("cluster"));
@@ -297,26 +298,39 @@ pub(super) async fn replace(rescue: &Rescue<'_>, approved: &Approved) -> Result<
     let mut failures = 0;
     loop {
         let decide = async || next_step(rescue, approved, &mut observed, &taken).await;
-        let waiter = Waiter::new(site.name(), TIMEOUT);
+        let waiter = Waiter::new(&site.context, site.name(), TIMEOUT);
         let (words, next) = waiter
-            .explained(decide, async || rescue.cluster.causes().await)
+            .explained(decide, async |is_overdue| {
+                rescue.cluster.findings(is_overdue).await
+            })
             .await?;
         match &next {
-            Step::BackUp => step("back up the old cluster", back_up(rescue, approved)).await?,
+            Step::BackUp => {
+                site.context
+                    .step("back up the old cluster", back_up(rescue, approved))
+                    .await?
+            }
             // The ledger is in the data, so it is written once the API is back.
-            Step::Record => step("set up the founder", founder::deliver(rescue, approved)).await?,
+            Step::Record => {
+                site.context
+                    .step("set up the founder", founder::deliver(rescue, approved))
+                    .await?
+            }
             Step::Finish => {
-                return step("tidy the new cluster", tidy(rescue, approved, &observed)).await;
+                return site
+                    .context
+                    .step("tidy the new cluster", tidy(rescue, approved, &observed))
+                    .await;
             }
             _ => {
-                say(site.name(), &words);
+                site.context.say(site.name(), &words);
                 let done = carry_out(rescue, approved, &observed, &next).await;
                 // The API may be down by now, so do not leave. The next report tells whether the order has arrived.
                 if done.is_err() && failures < RETRIES {
                     failures += 1;
                     continue;
                 }
-                step(&words, ready(done)).await?;
+                site.context.step(&words, ready(done)).await?;
             }
         }
         taken.push(next);
@@ -439,7 +453,7 @@ async fn back_up(rescue: &Rescue<'_>, approved: &Approved) -> Result<()> {
             told(&*error)
         ),
     };
-    say(site.name(), &note);
+    site.context.say(site.name(), &note);
     Ok(())
 }
 

@@ -14,10 +14,10 @@ use crate::ops::{Result, objects, stored};
 use crate::pki::issue::{KeySettings, issue_leaf};
 use crate::pki::state::{PkiState, Signers};
 use crate::pki::{CertSpec, ClusterPki, Leaf, MachinePki};
-use crate::runtime::clock::Clock;
 
 /// The keys of a backup, with new certificates for the founder. None of it is written to this computer's disk.
 struct Refounded {
+    now: jiff::Timestamp,
     state: PkiState,
     members: InitialCluster,
     settings: KeySettings,
@@ -37,7 +37,7 @@ impl Credentials for &Refounded {
     }
 
     fn leaves(&self, _: &NodeName, wanted: &BTreeMap<Leaf, CertSpec>) -> Option<MachinePki> {
-        let (cluster, now) = (self.cluster()?, Clock::system().now());
+        let (cluster, now) = (self.cluster()?, self.now);
         let issue = |(leaf, spec): (&Leaf, &CertSpec)| {
             let validity = match leaf {
                 Leaf::Agent => self.settings.ca_validity,
@@ -88,6 +88,7 @@ pub(super) async fn deliver(rescue: &Rescue<'_>, approved: &Approved) -> Result<
         added: true,
     };
     let credentials = Refounded {
+        now: rescue.site.context.clock.now(),
         state: keys.state(&objects.control_planes[0]),
         settings: (&objects.control_planes[0]).into(),
         members: InitialCluster {

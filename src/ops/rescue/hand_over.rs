@@ -25,9 +25,7 @@ use crate::objects::{ledger, names};
 use crate::ops::operator::{self, Installed, Operator, label_founder};
 use crate::ops::wait::{Wait, of_status};
 use crate::ops::{Result, completion};
-use crate::reporter::say;
 use crate::resolve::control_plane::endpoint::Endpoints;
-use crate::runtime::clock::Clock;
 use crate::workload::is_node_ready;
 
 pub(super) struct HandOver<'a> {
@@ -48,7 +46,10 @@ impl<'a> HandOver<'a> {
             Ok(number(listed.metadata.resource_version))
         };
         let since = rescue.cluster.wait(rescue.site.name(), revision).await?;
-        say(rescue.site.name(), "the API is back");
+        rescue
+            .site
+            .context
+            .say(rescue.site.name(), "the API is back");
         Ok(Self {
             rescue,
             journal,
@@ -175,7 +176,7 @@ impl<'a> HandOver<'a> {
         manifest.control_planes[0] = cluster.wait(name, raise).await?;
         let version = &manifest.control_planes[0].spec.version;
         if *version != site.object().spec.version {
-            say(
+            self.rescue.site.context.say(
                 name,
                 &format!("warning: the cluster stays at {version}; write that into the manifest"),
             );
@@ -230,8 +231,14 @@ impl<'a> HandOver<'a> {
                     plan: Some(plan.clone()),
                     ..EtcdRestoreStatus::default()
                 });
-                done.status =
-                    Some(status_after(&done, Progress::Completed, Clock::system().now()).0);
+                done.status = Some(
+                    status_after(
+                        &done,
+                        Progress::Completed,
+                        self.rescue.site.context.clock.now(),
+                    )
+                    .0,
+                );
                 restores
                     .replace_status(&done.name_any(), &params, &done)
                     .await?;
@@ -243,7 +250,7 @@ impl<'a> HandOver<'a> {
             joining.machines.push(founder.clone());
             let (why, now) = (
                 "seedbed restore -f was approved".to_owned(),
-                Clock::system().now(),
+                self.rescue.site.context.clock.now(),
             );
             stored.status = Some(refounded(&stored, &joining, &founder, ids, why, now));
             api.replace_status(name, &params, &stored).await?;
@@ -268,7 +275,7 @@ impl<'a> HandOver<'a> {
             .is_some_and(|it| it.backup().is_some());
         if is_from_backup || !self.journal.renewed.is_empty() {
             // Agents refuse certificates that are older than those which their machines have.
-            let renew = json!({"metadata": {"annotations": {names::ANNOTATION_RENEW: rfc3339(Clock::system().now())}}});
+            let renew = json!({"metadata": {"annotations": {names::ANNOTATION_RENEW: rfc3339(site.context.clock.now())}}});
             let renew = Patch::Merge(renew);
             let annotate = async |client| {
                 Ok(self
@@ -307,7 +314,7 @@ impl<'a> HandOver<'a> {
         if !leases.iter().any(is_new) || (is_held && object.spec.paused != Some(true)) {
             return Err(Wait::For("the operator".to_owned()));
         } else if !self.has_operator.replace(true) {
-            say(name, "its operator is back");
+            self.rescue.site.context.say(name, "its operator is back");
         }
         if is_held {
             return Ok(());
@@ -341,7 +348,7 @@ impl<'a> HandOver<'a> {
         let mut back: Vec<String> = voters.filter(is_healthy).collect();
         if back.len() < wanted {
             answering.retain(|name| !back.contains(name));
-            return Err(Wait::For(missing_members(&answering, back.len(), wanted)));
+            return Err(Wait::For(missing_members(&answering, back.len(), wanted)).at(back.len()));
         }
         // Or `status` would call the cluster degraded just after this command has said that it is back.
         let mut rows = object.status.iter().flat_map(|status| &status.machines);

@@ -14,7 +14,6 @@ use crate::domain::{rfc3339, sha256_hex, untrusted, whole_seconds};
 use crate::ops::Result;
 use crate::ops::files::{context, remove};
 use crate::ops::state::State;
-use crate::runtime::clock::Clock;
 
 pub(super) const FILE: &str = "restore.json";
 pub(super) const ON_MACHINES: &str = "/var/lib/seedbed-restore.json";
@@ -52,7 +51,7 @@ pub(super) struct Approved {
 
 impl Journal {
     /// That of an earlier run, or an empty one.
-    pub(super) fn open(state: &State) -> Result<Self> {
+    pub(super) fn open(state: &State, now: Timestamp) -> Result<Self> {
         let path = state.file(FILE);
         if path.exists() {
             let read = serde_json::from_slice(&context("read", &path, fs::read(&path))?);
@@ -75,7 +74,7 @@ impl Journal {
                 "{by}:{}",
                 std::path::absolute(state.path())?.display()
             )),
-            begun: whole_seconds(Clock::system().now()),
+            begun: whole_seconds(now),
             renewed: BTreeMap::new(),
             restore: None,
             by,
@@ -126,7 +125,7 @@ mod tests {
     #[test]
     fn a_journal_of_format_4_opens_whole() {
         let state = State::at(Some("tests/formats/4/unfinished".into()), "prod");
-        let journal = Journal::open(&state).unwrap();
+        let journal = Journal::open(&state, Timestamp::UNIX_EPOCH).unwrap();
         assert!(journal.restore.is_some());
         let stored: serde_json::Value =
             serde_json::from_slice(&fs::read(state.file(FILE)).unwrap()).unwrap();

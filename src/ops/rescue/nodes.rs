@@ -13,7 +13,6 @@ use crate::crd::{EtcdCluster, RestoreRole};
 use crate::objects::names::{ANNOTATION_BACKUP_REQUESTED, ROLE_CONTROL_PLANE};
 use crate::ops::wait::{Wait, Waiter};
 use crate::ops::{Result, operator};
-use crate::reporter::say;
 
 /// Keys and effects.
 type Taints = &'static [(&'static str, &'static str)];
@@ -163,12 +162,15 @@ pub(super) async fn unfence(rescue: &Rescue<'_>, approved: &Approved) -> Result<
                 false => Ok(()),
             }
         };
-        if let Err(why) = Waiter::new(&row.name, EVICTION)
+        if let Err(why) = Waiter::new(&rescue.site.context, &row.name, EVICTION)
             .hint("")
             .until(are_gone)
             .await
         {
-            say(&row.name, &format!("warning: {why}"));
+            rescue
+                .site
+                .context
+                .say(&row.name, &format!("warning: {why}"));
         }
         let untaint = async |client| set_taints(&Api::all(client), &row.name, &[]).await;
         rescue.cluster.wait(&row.name, untaint).await?;

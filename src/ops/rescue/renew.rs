@@ -12,7 +12,6 @@ use crate::ops::cluster::TIMEOUT;
 use crate::ops::wait::{Wait, Waiter};
 use crate::pki::issue::extend;
 use crate::pki::{Ca, KeyPair, certificates_in_der, is_issued_by, is_valid_at};
-use crate::reporter::say;
 
 const SCRIPT: &str = include_str!("renew.sh");
 
@@ -53,7 +52,7 @@ pub(super) async fn renew(rescue: &Rescue<'_>, journal: &mut Journal) -> Result<
     }
     journal.save(rescue).await?;
     for (host, renewed) in all.iter().filter(|(_, renewed)| !renewed.is_empty()) {
-        say(
+        rescue.site.context.say(
             &host.name,
             &format!("renewing {} certificates", renewed.len()),
         );
@@ -99,7 +98,7 @@ pub(super) async fn confirm(rescue: &Rescue<'_>, journal: &Journal) -> Result<()
                 )
                 .await
         };
-        Waiter::new(name, TIMEOUT)
+        Waiter::new(&rescue.site.context, name, TIMEOUT)
             .until(async || tell().await.map_err(Wait::Because))
             .await?;
     }

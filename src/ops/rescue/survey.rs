@@ -16,7 +16,6 @@ use crate::ops::Result;
 use crate::ops::site::Site;
 use crate::pki::share_a_key;
 use crate::pki::{certificates_in_der, common_name, is_issued_by, valid_until};
-use crate::runtime::clock::Clock;
 
 #[derive(Clone)]
 pub(super) struct Survey {
@@ -106,7 +105,7 @@ impl Survey {
                 .agent
                 .as_ref()
                 .map_or(0, |agent| agent.port),
-            now: Clock::system().now(),
+            now: site.context.clock.now(),
             ca_pem: ca_pem.to_owned(),
         })
     }

@@ -14,7 +14,6 @@ use crate::ops::cluster::Cluster;
 use crate::ops::inventory::Inventory;
 use crate::ops::site::Site;
 use crate::ops::wait::Wait;
-use crate::reporter::say;
 
 const SCRIPT: &str = include_str!("attempt.sh");
 
@@ -67,7 +66,7 @@ impl<'a> Attempt<'a> {
         }
         let inventory = Inventory::of_control_plane(site.object());
         let erase = async |(host, session, _): &(&Host, Session, _)| {
-            say(
+            site.context.say(
                 &host.name,
                 "starting over, because the manifest or Seedbed has changed and the cluster has never run",
             );

@@ -30,8 +30,6 @@ use crate::ops::wait::Wait;
 use crate::pki::Ca;
 use crate::pki::inventory::OperatorIdentity;
 use crate::pki::secret_names::{self, PkiSecret};
-use crate::reporter::{say, step};
-use crate::runtime::clock::Clock;
 use crate::workload::{self, Desired};
 
 pub(crate) struct Founding<'a> {
@@ -55,7 +53,7 @@ impl<'a> Founding<'a> {
         let Site {
             state, manifest, ..
         } = site;
-        let (pki, now) = (PkiFolder::open(&state.pki()?)?, Clock::system().now());
+        let (pki, now) = (PkiFolder::open(&state.pki()?)?, site.context.clock.now());
         for secret in PkiSecret::adoptable(&manifest.control_planes[0].spec) {
             let name = secret.name(&control_plane.name);
             let brought = manifest.secrets.get(&name).and_then(|it| it.data.as_ref());
@@ -66,7 +64,7 @@ impl<'a> Founding<'a> {
         let holder = Holder::ControlPlane(control_plane);
         let keys = pki.complete(holder, now)?;
         if let Some(warning) = keys.warning(holder) {
-            say("warning", &warning);
+            site.context.say("warning", &warning);
         }
         let mut members = keys.founding(&control_plane.machines[0]);
         let founders: Vec<Member> = control_plane.machines.iter().map(Member::founder).collect();
@@ -76,7 +74,7 @@ impl<'a> Founding<'a> {
                 .iter()
                 .filter(|one| site.hosts.iter().all(|host| host.name != one.machine))
             {
-                say(
+                site.context.say(
                     &gone.machine,
                     "warning: it has left the manifest, and still has the cluster's keys; reinstall it, or erase it with seedbed reset",
                 );
@@ -152,13 +150,19 @@ impl<'a> Founding<'a> {
             delivery.run().await?;
             Ok::<_, Box<dyn Error>>(founders)
         };
-        let founders = step("set up the founders", set_up).await?;
+        let founders = self
+            .site
+            .context
+            .step("set up the founders", set_up)
+            .await?;
         let cluster = self.site.cluster(&self.access()?).await?;
-        step(
-            "reach the endpoint",
-            attempt::end(&cluster, &founders, &identity),
-        )
-        .await?;
+        self.site
+            .context
+            .step(
+                "reach the endpoint",
+                attempt::end(&cluster, &founders, &identity),
+            )
+            .await?;
         Ok(cluster)
     }
 
@@ -183,7 +187,10 @@ impl<'a> Founding<'a> {
         let secret = secret_names::ca(name, Ca::Cluster);
         (ca.data, ca.metadata.name) = (self.pki.load(&secret)?, Some(secret));
         let source = self.site.state.path().display().to_string();
-        Keys::new(source, name, [ca], None).client(OperatorIdentity::WorkloadAdmin)
+        Keys::new(source, name, [ca], None).client(
+            OperatorIdentity::WorkloadAdmin,
+            self.site.context.clock.now(),
+        )
     }
 
     /// Stores keys and founders in the cluster. The operator must not start before, or it would begin a new cluster.

@@ -16,57 +16,66 @@ use crate::ops::operator::{Installed, label_founder};
 use crate::ops::seed::Run;
 use crate::ops::site::Site;
 use crate::ops::{Result, rescue};
-use crate::reporter::say;
 
 pub(super) struct Repairs<'a> {
     site: &'a Site,
     preflight: &'a Preflight,
     machines: Vec<Examined<'a>>,
-    run: Run,
 }
 
 impl<'a> Repairs<'a> {
-    pub(super) async fn find(site: &'a Site, preflight: &'a Preflight, run: Run) -> Self {
+    pub(super) async fn find(site: &'a Site, preflight: &'a Preflight) -> Result<Self> {
         // A restore stops things on purpose.
-        let machines = match rescue::is_under_way(site) {
+        let machines = match rescue::under_way(&site.state).is_some() {
             true => Vec::new(),
             false => examine(&site.ssh, &preflight.targets).await,
         };
-        Self {
+        let wanted = site.control_plane.version;
+        // The manifest may ask for an upgrade, which the kubelet must not get before the API servers.
+        let runs = machines.iter().filter_map(Examined::release).min();
+        if let Some(runs) = runs.filter(|runs| runs.minor != wanted.minor)
+            && let Some(machine) = machines.iter().find(|it| it.lacks_kubelet())
+        {
+            let name = &machine.host().name;
+            return Err(format!("{name} has lost its kubelet, and spec.version is {wanted} while the cluster runs {runs}; first run this with {runs}").into());
+        }
+        Ok(Self {
             site,
             preflight,
             machines,
-            run,
+        })
+    }
+
+    /// Says what [`Self::services`] would do.
+    pub(super) fn preview_services(&self) -> impl Future<Output = Result<()>> + use<'a> {
+        let context = &self.site.context;
+        let needed: Vec<_> = self
+            .machines
+            .iter()
+            .map(|it| (it.host().name.clone(), it.repairs()))
+            .collect();
+        async move {
+            for (name, repairs) in needed {
+                for repair in repairs {
+                    context.say(&name, &format!("would be repaired by {repair}"));
+                }
+            }
+            Ok(())
         }
     }
 
     /// Says what is repaired. Returns whether to do it.
-    fn announce(&self, machine: &Examined<'_>, repair: &str) -> bool {
-        let is_real = self.run == Run::Real;
+    fn announce(&self, run: Run, machine: &Examined<'_>, repair: &str) -> bool {
+        let is_real = run == Run::Real;
         let start = if is_real { "" } else { "would be repaired by " };
-        say(&machine.host().name, &format!("{start}{repair}"));
+        self.site
+            .context
+            .say(&machine.host().name, &format!("{start}{repair}"));
         is_real
     }
 
     /// Programs, services and the kubelet's name. A machine that cannot be repaired holds up no other.
     pub(super) async fn services(&mut self) -> Result<()> {
-        let wanted = self.site.control_plane.version;
-        // The manifest may ask for an upgrade, which the kubelet must not get before the API servers.
-        let runs = self.machines.iter().filter_map(Examined::release).min();
-        if let Some(runs) = runs.filter(|runs| runs.minor != wanted.minor)
-            && let Some(machine) = self.machines.iter().find(|it| it.lacks_kubelet())
-        {
-            let name = &machine.host().name;
-            return Err(format!("{name} has lost its kubelet, and spec.version is {wanted} while the cluster runs {runs}; first run this with {runs}").into());
-        }
-        if self.run == Run::Dry {
-            for machine in &self.machines {
-                for repair in machine.repairs() {
-                    self.announce(machine, &repair.to_string());
-                }
-            }
-            return Ok(());
-        }
         let (site, scripts) = (self.site, &self.preflight.reinstallations);
         let repair = async |machine: &mut Examined<'_>| {
             let script = scripts.get(&machine.host().name).map_or("", String::as_str);
@@ -82,7 +91,12 @@ impl<'a> Repairs<'a> {
         Ok(())
     }
 
-    pub(super) async fn images(&self, program: &Program, installed: Installed) -> Result<()> {
+    pub(super) async fn images(
+        &self,
+        program: &Program,
+        installed: Installed,
+        run: Run,
+    ) -> Result<()> {
         for (machine, lost) in self
             .machines
             .iter()
@@ -93,8 +107,8 @@ impl<'a> Repairs<'a> {
                     "warning: it has lost the image {}; run this with that build of Seedbed",
                     show(lost)
                 );
-                say(&machine.host().name, &advice);
-            } else if self.announce(machine, "restoring Seedbed's image, which is missing") {
+                self.site.context.say(&machine.host().name, &advice);
+            } else if self.announce(run, machine, "restoring Seedbed's image, which is missing") {
                 machine.replace_image(&self.site.ssh, lost, program).await?;
             }
         }
@@ -106,6 +120,7 @@ impl<'a> Repairs<'a> {
         &self,
         cluster: &Cluster<'_>,
         stored: Option<&crd::ControlPlane>,
+        run: Run,
     ) -> Result<()> {
         let rows = stored
             .and_then(|it| it.status.as_ref())
@@ -119,11 +134,13 @@ impl<'a> Repairs<'a> {
             };
             let read = async |client| Ok(Api::<Node>::all(client).get_opt(name).await?);
             let node = cluster.wait(name, read).await?;
-            if node.is_none() && self.announce(machine, "registering its Node, which is missing") {
+            if node.is_none()
+                && self.announce(run, machine, "registering its Node, which is missing")
+            {
                 let registered = machine.session.run(REGISTER, &[], &[]).await;
                 registered.map_err(|error| format!("{name}: {error}"))?;
             }
-            if self.run == Run::Real
+            if run == Run::Real
                 && node.is_none_or(|node| !node.labels().contains_key(ROLE_CONTROL_PLANE))
             {
                 cluster

@@ -65,7 +65,8 @@ pub fn marked(cluster: &str, secret: &impl ResourceExt) -> Option<(String, Mark)
 
 /// A rollout's request for a window, as the annotation and the EtcdCluster's pending operation store it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct RolloutWindow<'a> {
+#[doc(hidden)]
+pub struct RolloutWindow<'a> {
     /// Hash of the plan.
     pub plan: &'a str,
     /// Whether the kubelet restarts, and not static pods.

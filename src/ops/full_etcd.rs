@@ -14,16 +14,15 @@ use crate::machine::notes::Confirmation;
 use crate::machine::{MachinePod, MachineReport};
 use crate::ops::cluster::{Cluster, TIMEOUT};
 use crate::ops::keys::Keys;
+use crate::ops::observe::operator::classify;
 use crate::ops::site::Site;
 use crate::ops::wait::{Wait, Waiter};
 use crate::ops::{Result, backups, proof};
 use crate::pki::inventory::OperatorIdentity;
 use crate::pki::{Ca, secret_names};
-use crate::reporter::say;
+use crate::report::probes::Refusal;
 
 const QUOTA: &str = "quota-backend-bytes";
-/// How etcd refuses a write.
-const NO_SPACE: &str = "database space exceeded";
 const AGENT_CALL: Duration = Duration::from_secs(15);
 
 /// Takes the manifest's path and the quota. The kubelet ignores the hidden file, and restarts etcd for the new manifest.
@@ -41,13 +40,16 @@ pub(super) async fn make_room(site: &Site, cluster: &Cluster<'_>) -> Result<()> 
     let (name, client) = (site.name(), cluster.client().await?);
     if !proof::write(&client)
         .await
-        .is_err_and(|why| why.contains(NO_SPACE))
+        .is_err_and(|why| matches!(classify(&why), Some(Refusal::Full)))
     {
         return Ok(());
     }
-    say(name, "etcd is full; making room");
+    site.context.say(name, "etcd is full; making room");
     let keys = keys(site, client).await?;
-    let etcd = backups::etcd(&site.ssh, keys.client(OperatorIdentity::EtcdClient)?);
+    let etcd = backups::etcd(
+        &site.ssh,
+        keys.client(OperatorIdentity::EtcdClient, site.context.clock.now())?,
+    );
     let quota = settings.extra_args.iter().rfind(|arg| arg.name == QUOTA);
     // etcd's default, which is also what 0 means.
     let quota = quota
@@ -62,7 +64,7 @@ pub(super) async fn make_room(site: &Site, cluster: &Cluster<'_>) -> Result<()> 
             .await
             .is_ok_and(|space| space.quota_bytes < quota)
         {
-            say(
+            site.context.say(
                 &host.name,
                 &format!("restarting etcd with a quota of {}", in_words(quota)),
             );
@@ -74,7 +76,9 @@ pub(super) async fn make_room(site: &Site, cluster: &Cluster<'_>) -> Result<()> 
                     .then_some(())
                     .ok_or_else(|| Wait::For("etcd to restart".to_owned()))
             };
-            Waiter::new(&host.name, TIMEOUT).until(is_back).await?;
+            Waiter::new(&site.context, &host.name, TIMEOUT)
+                .until(is_back)
+                .await?;
         }
         members.push(member);
     }
@@ -87,7 +91,9 @@ pub(super) async fn make_room(site: &Site, cluster: &Cluster<'_>) -> Result<()> 
         Ok(Some(Room::Later)) => Err(Wait::For("etcd to answer through SSH".to_owned())),
         Err(error) => Err(Wait::Because(error.to_string())),
     };
-    Ok(Waiter::new(name, TIMEOUT).until(attempt).await?)
+    Ok(Waiter::new(&site.context, name, TIMEOUT)
+        .until(attempt)
+        .await?)
 }
 
 /// The cluster can still be read, so this needs no identity for `keys.age`.
@@ -129,7 +135,7 @@ async fn set_quota(site: &Site, keys: &Keys, host: &Host, quota: u64) -> Result<
         Result::<_>::Ok(within(AGENT_CALL, agent.request_text(request)).await?)
     };
     if let Err(error) = confirm.await {
-        say(
+        site.context.say(
             &host.name,
             &format!("warning: its agent may report {path} as edited: {error}"),
         );
@@ -145,7 +151,7 @@ async fn agent(site: &Site, keys: &Keys, host: &Host, session: &Session) -> Resu
             .unwrap_or_default(),
         port: site.network.agent_port.unwrap_or_default(),
     };
-    let access = keys.client(OperatorIdentity::Agent)?;
+    let access = keys.client(OperatorIdentity::Agent, site.context.clock.now())?;
     Ok(site.ssh.client(
         &session.tunnel(&at).await?,
         &at.host,

@@ -1,6 +1,7 @@
 use serde_json::{Value, json};
 
-use super::control_plane::{Report, View};
+use super::control_plane::Report;
+use super::view::View;
 use super::*;
 use crate::crd::{EtcdCluster, NodePool};
 use crate::minimal;
@@ -23,6 +24,16 @@ fn view(object: Value) -> View {
         secrets: Ok([].into()),
         now: jiff::Timestamp::UNIX_EPOCH,
     }
+}
+
+fn report(view: &View) -> Value {
+    let (probes, flags) = Default::default();
+    json!(Report::of(&diagnosis::Facts::new(
+        view,
+        &[],
+        &probes,
+        &flags
+    )))
 }
 
 fn summaries(object: &Value) -> [Summary; 3] {
@@ -66,12 +77,12 @@ fn each_kind_is_resumed_by_its_own_name() {
 fn a_report_is_plain_data() {
     let mut object = object(RECONCILING, "True", Reason::AwaitingMachines);
     object["status"]["machines"] = json!([{"name": "cp-1"}, {"name": "cp-2", "spare": true}]);
-    let report = serde_json::to_value(Report::of(&view(object))).unwrap();
+    let report = report(&view(object));
     let summary = json!({
         "phase": "AwaitingMachines",
         "state": "waiting for its machines",
         "next": "etcd and the API servers start as machines come up, in any order",
-        "action": "boot cp-1 with Seedbed's user data",
+        "action": "cp-1 must be set up; boot each machine with the user data in its Secret",
     });
     assert_eq!(report["summary"], summary);
     assert_eq!(report["toBoot"], json!(["cp-1"]));
@@ -83,7 +94,7 @@ fn after_a_restore_nobody_is_told_to_turn_on_a_machine_whose_agent_answers() {
     let time = "2027-01-01T00:00:00Z";
     let mut object = object(RECONCILING, "True", Reason::MembershipChanging);
     object["status"]["machines"] = json!([
-        {"name": "cp-1", "apiServerReady": true},
+        {"name": "cp-1", "apiServerReady": true, "nodeReady": true, "kubeletVersion": "v1.37.1"},
         {"name": "cp-2", "agent": {"version": "0.2.0"}},
         {"name": "cp-3", "agent": {"version": "0.2.0", "lastSeen": time}},
     ]);
@@ -93,9 +104,11 @@ fn after_a_restore_nobody_is_told_to_turn_on_a_machine_whose_agent_answers() {
         etcd: Ok(Some(etcd)),
         ..view(object)
     };
-    let Report {
-        summary, to_boot, ..
-    } = Report::of(&view);
-    assert!(summary.act.starts_with("turn on cp-3 if "), "{summary:?}");
-    assert_eq!(json!(to_boot), json!(["cp-3"]));
+    let report = report(&view);
+    let action = report["summary"]["action"].as_str().unwrap();
+    assert!(
+        action.starts_with("cp-3 ") && action.contains("turned on"),
+        "{action}"
+    );
+    assert_eq!(report["toBoot"], json!(["cp-3"]));
 }

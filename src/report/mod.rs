@@ -1,12 +1,17 @@
 //! What the status of an object means: its phase, what happens next, what a person has to do, and the exit code.
 //!
 //! The results are plain values that can be serialized, so a terminal, JSON and a web page only differ in their layout.
+//! All of it is pure. `diagnosis` names causes, from a `view` of the objects and the `probes` of a command.
 //! This file has what all kinds share. A new reason of a condition gets its phase in `under_way`.
 
 pub mod control_plane;
+pub mod diagnosis;
 pub mod etcd_cluster;
 pub mod node_pool;
+pub mod probes;
+pub mod view;
 
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Resource, ResourceExt};
 use serde::Serialize;
@@ -55,6 +60,39 @@ impl Outcome {
             Some(phase) => Self::of_rollout(phase),
             None => Self::of(false, is_up_to_date),
         }
+    }
+}
+
+/// How urgently something needs a person, the most urgent first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub enum Tone {
+    Critical,
+    Warning,
+    Progressing,
+    Healthy,
+}
+
+impl Tone {
+    pub fn of_exit_code(code: u8) -> Self {
+        match code {
+            0 => Self::Healthy,
+            1 => Self::Progressing,
+            _ => Self::Critical,
+        }
+    }
+
+    /// Each tone has its own sign, for those who cannot tell the colours apart.
+    pub fn sign(self) -> &'static str {
+        match self {
+            Self::Critical => "✕",
+            Self::Warning => "!",
+            Self::Progressing => "›",
+            Self::Healthy => "✓",
+        }
+    }
+
+    pub fn needs_a_person(self) -> bool {
+        self <= Self::Warning
     }
 }
 
@@ -361,11 +399,23 @@ fn message<'a>(conditions: &'a [Condition], type_: &str) -> Option<&'a str> {
 }
 
 /// `a`, `a and b`, `a, b and c`; `None` without names.
-fn joined<'a>(names: impl IntoIterator<Item = &'a str>) -> Option<String> {
+pub fn joined<'a>(names: impl IntoIterator<Item = &'a str>) -> Option<String> {
     match &names.into_iter().collect::<Vec<_>>()[..] {
         [] => None,
         [one] => Some((*one).to_owned()),
         [most @ .., last] => Some(format!("{} and {last}", most.join(", "))),
+    }
+}
+
+/// How long from `earlier` to `later`, in its largest unit.
+pub fn span(later: Timestamp, earlier: Timestamp) -> String {
+    let span = later.duration_since(earlier);
+    let seconds = span.as_secs().max(0);
+    match seconds {
+        0..120 => format!("{seconds} s"),
+        120..7_200 => format!("{} min", seconds / 60),
+        7_200..172_800 => format!("{} h", seconds / 3_600),
+        _ => format!("{} d", seconds / 86_400),
     }
 }
 
