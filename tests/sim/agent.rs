@@ -16,6 +16,7 @@ use crate::api::{Response, respond};
 use crate::machine::{Disk, Machine, Servers};
 use crate::world::World;
 
+mod backups;
 mod host;
 mod restore;
 
@@ -23,6 +24,7 @@ mod restore;
 pub struct Agent {
     pub host: host::Host,
     restore: restore::Restore,
+    pub backups: backups::Backups,
     pub is_stopped: bool,
     /// Static pods and the kubelet do not start with new files, and get their old ones back.
     pub goes_back: bool,
@@ -51,6 +53,7 @@ impl Agent {
         let mut agent = Self {
             host: host::Host::default(),
             restore: restore::Restore::default(),
+            backups: backups::Backups::default(),
             is_stopped: false,
             goes_back: false,
             loses_next: false,
@@ -171,6 +174,19 @@ pub fn serve(world: &mut World, name: &str, request: &http::Request<Bytes>) -> R
         }
         ("GET", "/v1/restore") => restore::report(machine),
         ("POST", "/v1/restore") => restore::take(world, name, request.body()),
+        ("PUT", path) if path.starts_with("/v1/restore/") => {
+            restore::receive(world, name, request.body())
+        }
+        (method, path) if let Some(path) = path.strip_prefix("/v1/backups") => {
+            let agent = world
+                .machines
+                .get_mut(name)
+                .unwrap()
+                .agent
+                .as_mut()
+                .unwrap();
+            agent.backups.serve(method, path, request.body())
+        }
         ("POST", "/v1/changes") => {
             let change = Change::from_json(request.body()).unwrap();
             let last = agent.restart.as_ref().map(|last| &last.name);

@@ -19,7 +19,7 @@ use serde_json::{Map, Value, json};
 
 use crate::store::{Change, Id, Object, Store, items};
 
-const KINDS: [&str; 24] = [
+const KINDS: [&str; 25] = [
     "CertificateSigningRequest",
     "ClusterRole",
     "ClusterRoleBinding",
@@ -44,6 +44,7 @@ const KINDS: [&str; 24] = [
     "ServiceAccount",
     "ValidatingAdmissionPolicy",
     "ValidatingAdmissionPolicyBinding",
+    "ValidatingWebhookConfiguration",
 ];
 
 fn plural(kind: &str) -> String {

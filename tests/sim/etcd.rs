@@ -4,8 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 
+use bytes::Bytes;
+use futures::stream::{self, BoxStream, StreamExt};
 use seedbed::domain::{Access, AccessCall, AccessQuestion, ClusterId, MemberId, client_url};
-use seedbed::etcd::{Asked, EtcdApi, EtcdError, EtcdErrorClass, MemberEndpoint, Verified};
+use seedbed::etcd::{Asked, EtcdApi, EtcdError, EtcdErrorClass, MemberEndpoint, Space, Verified};
 use seedbed::membership::{Alarm, AlarmKind, Answer, ListedMember, quorum};
 
 use crate::etcd_access::AuthStore;
@@ -26,6 +28,10 @@ pub struct Etcd {
     pub auth: AuthStore,
     /// The member whose data is damaged.
     pub corrupt: Option<MemberId>,
+    /// History has filled its quota, until it is defragmented.
+    is_bloated: bool,
+    /// The alarm NOSPACE.
+    pub is_full: bool,
     /// All changes of members fail with this message.
     pub refuses: Option<&'static str>,
     /// It has had a leader. Before that, members serve no clients.
@@ -44,6 +50,8 @@ impl Etcd {
             revision: 100,
             auth: AuthStore::default(),
             corrupt: None,
+            is_bloated: false,
+            is_full: false,
             refuses: None,
             formed: false,
             term: 1,
@@ -114,6 +122,10 @@ impl Etcd {
         }
     }
 
+    pub fn fill_with_history(&mut self) {
+        (self.is_bloated, self.is_full) = (true, true);
+    }
+
     /// Restores a snapshot on the machines of all members, with a new token. The cluster and its members get new IDs, and the
     /// store is older.
     pub fn restore(&mut self) {
@@ -134,11 +146,17 @@ impl Etcd {
 
     fn answer(&self, member: &ListedMember, machine: &Machine) -> Answer {
         let index = u64::try_from(self.revision).unwrap_or_default();
-        let alarm = |id| Alarm {
-            kind: AlarmKind::Corrupt,
+        let alarm = |kind, name, id: MemberId| Alarm {
+            kind,
             member: Some(id),
-            text: format!("memberID:{} alarm:CORRUPT", id.0),
+            text: format!("memberID:{} alarm:{name}", id.0),
         };
+        let alarms = [
+            self.corrupt
+                .map(|id| alarm(AlarmKind::Corrupt, "CORRUPT", id)),
+            self.is_full
+                .then(|| alarm(AlarmKind::NoSpace, "NOSPACE", member.id)),
+        ];
         let members = match self.leader {
             None => Err("etcdserver: request timed out".to_owned()),
             Some(_) if member.is_learner => Err("a learner has no list of members".to_owned()),
@@ -154,7 +172,7 @@ impl Etcd {
             db_size_bytes: 1 << 20,
             version: machine.servers.member.as_ref().unwrap().version.clone(),
             is_learner: member.is_learner,
-            errors: self.corrupt.map(alarm).into_iter().collect(),
+            errors: alarms.into_iter().flatten().collect(),
             revision: if members.is_ok() { self.revision } else { 0 },
             members,
         }
@@ -403,6 +421,54 @@ impl EtcdApi for Clients {
             world.etcds.get_mut(&reached.founding).unwrap().corrupt = None;
             Ok(())
         })
+    }
+
+    fn space<'a>(&'a self, member: &'a MemberEndpoint) -> Asked<'a, Space> {
+        self.call(member, |world, reached| {
+            let (etcd, quota_bytes) = (&world.etcds[&reached.founding], 2 << 30);
+            Ok(Space {
+                file_bytes: if etcd.is_bloated {
+                    quota_bytes
+                } else {
+                    1 << 20
+                },
+                used_bytes: 1 << 20,
+                quota_bytes,
+                revision: etcd.revision,
+            })
+        })
+    }
+
+    fn compact<'a>(&'a self, member: &'a MemberEndpoint, _: i64) -> Asked<'a, ()> {
+        self.call(member, |_, _| Ok(()))
+    }
+
+    fn defragment<'a>(&'a self, member: &'a MemberEndpoint) -> Asked<'a, ()> {
+        self.call(member, |world, reached| {
+            world.etcds.get_mut(&reached.founding).unwrap().is_bloated = false;
+            Ok(())
+        })
+    }
+
+    fn disarm_no_space<'a>(&'a self, through: &'a MemberEndpoint) -> Asked<'a, ()> {
+        self.call(through, |world, reached| {
+            let etcd = world.etcds.get_mut(&reached.founding).unwrap();
+            etcd.is_full = etcd.is_bloated;
+            Ok(())
+        })
+    }
+
+    /// Bootstrap tokens stay; `tests/e2e/restore.rs` checks that they go.
+    fn delete_prefix<'a>(&'a self, through: &'a MemberEndpoint, _: &'a str) -> Asked<'a, ()> {
+        self.call(through, |_, _| Ok(()))
+    }
+
+    fn snapshot<'a>(
+        &'a self,
+        member: &'a MemberEndpoint,
+    ) -> BoxStream<'a, Result<Bytes, EtcdError>> {
+        let taken = self.call(member, |world, _| Ok(world.take_snapshot()));
+        stream::once(taken).boxed()
     }
 
     fn verified_snapshot<'a>(&'a self, member: &'a MemberEndpoint) -> Asked<'a, Verified> {

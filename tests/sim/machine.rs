@@ -17,6 +17,7 @@ use seedbed::objects::names;
 use seedbed::pki::{certificates_in_der, is_issued_by, secret_names, valid_until};
 
 use crate::agent::Agent;
+use crate::own_seed::Data;
 use crate::seed::Seed;
 use crate::store::Object;
 use crate::user_data;
@@ -32,6 +33,9 @@ pub struct Machine {
     pub is_etcd_stopped: bool,
     /// Why its etcd does not start, as its agent knows.
     pub etcd_fault: Option<MemberFault>,
+    pub is_kubelet_stopped: bool,
+    /// What its member had when it left the quorum. `None`: it is up to date.
+    pub old_data: Option<Arc<Data>>,
     /// Its API server ends at its start.
     pub is_api_server_down: bool,
     /// The cluster ID with which its etcd answers, if that is a wrong one.
@@ -59,6 +63,18 @@ pub struct Machine {
 pub struct Disk(BTreeMap<String, Arc<(ReportedFile, Vec<u8>)>>);
 
 impl Disk {
+    fn from_user_data(user_data: &[u8]) -> Self {
+        let mut disk = Self::default();
+        let files = match str::from_utf8(user_data).unwrap().strip_prefix("#!/bin/sh") {
+            Some(script) => user_data::of_script(script),
+            None => user_data::parse(user_data).write_files,
+        };
+        for file in files {
+            disk.write(&file.path, file.mode(), file.bytes());
+        }
+        disk
+    }
+
     pub fn write(&mut self, path: &str, mode: u32, content: Vec<u8>) {
         let reported = ReportedFile {
             path: path.to_owned(),
@@ -225,15 +241,7 @@ pub fn address_in(url: &str) -> Option<IpAddr> {
 impl Machine {
     /// A machine with an empty disk that boots from a machine config. Unless that has an address, it gets the `leased` one.
     pub fn boot(name: &str, config: &Object, leased: IpAddr, seed: &Seed, now: Timestamp) -> Self {
-        let mut disk = Disk::default();
-        let user_data = String::from_utf8(config.data(secret_names::VALUE).unwrap()).unwrap();
-        let files = match user_data.strip_prefix("#!/bin/sh") {
-            Some(script) => user_data::of_script(script),
-            None => user_data::parse(user_data.as_bytes()).write_files,
-        };
-        for file in files {
-            disk.write(&file.path, file.mode(), file.bytes());
-        }
+        let disk = Disk::from_user_data(&config.data(secret_names::VALUE).unwrap());
         let servers = Servers::of(&disk);
         let advertised = disk.value(&MachinePod::ApiServer.manifest(), "--advertise-address=");
         let of_member = servers
@@ -281,6 +289,8 @@ impl Machine {
             is_cut_off: false,
             is_etcd_stopped: false,
             etcd_fault: None,
+            is_kubelet_stopped: false,
+            old_data: None,
             is_api_server_down: false,
             other_cluster: None,
             data_of: None,

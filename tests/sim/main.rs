@@ -5,7 +5,8 @@
 //! the commands. [`simulation`] decides when the operator reconciles, [`network`] connects it to the [`world`], and the transcript
 //! is written from the requests that arrive there. Nothing here uses a socket, and no scenario depends on a real clock.
 //!
-//! [`interrupted`] runs commands in the same world, whose machines it reaches as [`servers`].
+//! A [`user`] runs commands in the same world, reaches its machines as [`servers`], and has a cluster that is its [`own_seed`].
+//! [`interrupted`] ends commands early, [`days`] checks what they say, and [`walks`] mixes them with [`incident`]s at random.
 #![allow(
     clippy::large_futures,
     clippy::unwrap_used,
@@ -15,15 +16,20 @@
 mod agent;
 mod api;
 mod command;
+mod days;
 mod etcd;
 #[path = "../support/etcd_access.rs"]
 mod etcd_access;
 mod expectations;
+#[path = "../support/golden.rs"]
+mod golden;
+mod incident;
 mod interrupted;
 #[path = "../support/kstatus.rs"]
 mod kstatus;
 mod machine;
 mod network;
+mod own_seed;
 mod rotation;
 mod script;
 mod seed;
@@ -33,8 +39,10 @@ mod simulation;
 mod status_rules;
 mod store;
 mod transcript;
+mod user;
 #[path = "../support/user_data.rs"]
 mod user_data;
+mod walks;
 mod workload;
 mod world;
 

@@ -6,7 +6,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::{BoxFuture, ready};
+use http::Method;
+use http::header::DATE;
 use http_body_util::BodyExt;
+use jiff::fmt::rfc2822::DateTimePrinter;
 use jiff::{SignedDuration, Timestamp};
 use kube::Client;
 use kube::client::Body;
@@ -22,7 +25,7 @@ use tower::BoxError;
 use crate::api::{Failure, Request, Response, discovery, respond};
 use crate::machine::{Listener, Machine};
 use crate::world::{Shared, World};
-use crate::{agent, etcd, seed};
+use crate::{agent, etcd, seed, servers};
 
 const KUBELET_PORT: u16 = 10_250;
 
@@ -53,6 +56,12 @@ pub fn seed_client(world: Shared) -> Client {
     })
 }
 
+/// A client for the API server or agent `at` a port.
+pub fn client_at(world: &Shared, at: &HostPort, ca_pem: &str) -> Client {
+    let (world, at, ca_pem) = (world.clone(), at.clone(), Arc::<str>::from(ca_pem));
+    client(move |request| serve(world.clone(), at.clone(), Arc::clone(&ca_pem), request))
+}
+
 /// Checks the certificate of a server as a client does that trusts only this CA.
 pub fn handshake(listener: &Listener, ca_pem: &str, now: Timestamp) -> Result<(), rustls::Error> {
     if !listener.is_signed_by(ca_pem) {
@@ -74,9 +83,12 @@ fn accept<'a>(
         .parse()
         .ok()
         .and_then(|address| world.machine_at(address));
-    let (name, machine) = machine.ok_or(ErrorKind::HostUnreachable)?;
+    let (name, machine) = machine.ok_or(match servers::is_blank(world, &at.host) {
+        true => ErrorKind::ConnectionRefused,
+        false => ErrorKind::HostUnreachable,
+    })?;
     // Without a Node, a kubelet listens on loopback only.
-    if at.port == KUBELET_PORT && machine.control_plane.is_some() {
+    if at.port == KUBELET_PORT && machine.control_plane.is_some() && !machine.is_kubelet_stopped {
         return Ok((name, machine, None));
     }
     let listener = machine
@@ -110,10 +122,16 @@ async fn serve(
     };
     let_pass(&world, delay).await;
     let mut world = world.lock();
-    Ok(match is_agent {
+    let mut response = match is_agent {
         true => agent::serve(&mut world, &name, &request),
         false => serve_workload(&mut world, &name, &request),
-    })
+    };
+    let date = DateTimePrinter::new().timestamp_to_rfc9110_string(&world.clock.now())?;
+    response.headers_mut().insert(DATE, date.parse()?);
+    if request.method() != Method::GET && world.loses_reply() {
+        return Err(io::Error::from(ErrorKind::ConnectionReset).into());
+    }
+    Ok(response)
 }
 
 /// Waits on tokio's clock, and takes the operator's along, second by second: the caller may give up, and others may wait
@@ -154,6 +172,12 @@ fn serve_workload(world: &mut World, name: &str, request: &http::Request<Bytes>)
         )
         .response(),
         path if let Some(kinds) = discovery(path) => kinds,
+        path if let Some(node) = path.strip_suffix("/proxy/healthz") => {
+            let machine = world.machines.get(node.rsplit('/').next().unwrap());
+            let answers = machine.is_some_and(|it| it.is_on && !it.is_kubelet_stopped);
+            respond(if answers { 200 } else { 503 }, "")
+        }
+        _ if let Some(refusal) = world.refusal(request) => refusal.response(),
         path if world.is_own_seed
             && (path.contains("/apis/seedbed.dev/") || path.contains("/namespaces/clusters/")) =>
         {
@@ -179,14 +203,11 @@ impl Dialer for Shared {
     }
 
     fn client(&self, server: &Server<'_>, _may_write: Fence) -> Result<Client, ClientError> {
-        let (world, at, ca_pem) = (
-            self.clone(),
-            server.at.clone(),
-            Arc::<str>::from(server.ca_pem),
-        );
-        Ok(client(move |request| {
-            serve(world.clone(), at.clone(), Arc::clone(&ca_pem), request)
-        }))
+        Ok(client_at(self, server.at, server.ca_pem))
+    }
+
+    fn is_own_cluster(&self, _ca_pem: &str) -> bool {
+        self.lock().is_own_seed
     }
 
     fn etcd(&self, credentials: EtcdCredentials, _may_change: Fence) -> Arc<dyn EtcdApi> {

@@ -12,16 +12,17 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use seedbed::controllers::Dialer;
-use seedbed::deliver::{Script, SshError, Transport};
+use jiff::Timestamp;
+use seedbed::context::transport::{Script, SshError, Transport};
 use seedbed::domain::{HostPort, sha256_hex};
 use seedbed::machine::AGENT_MANIFEST;
+use seedbed::machine::node::REGISTER;
 use seedbed::objects::names;
-use seedbed::runtime::clock::Clock;
 use serde_json::{Value, json};
 
 use crate::agent::Agent;
 use crate::machine::{self, Machine};
+use crate::own_seed::VIRTUAL_IP;
 use crate::store::Store;
 use crate::world::{Shared, World};
 use crate::{seed, user_data};
@@ -52,6 +53,11 @@ fn name_of(destination: &str) -> String {
     format!("cp-{}", destination.strip_prefix("198.18.0.1").unwrap())
 }
 
+/// Whether a host is a server on which nothing is set up.
+pub fn is_blank(world: &World, host: &str) -> bool {
+    world.is_own_seed && host != VIRTUAL_IP && !world.machines.contains_key(&name_of(host))
+}
+
 impl Servers {
     pub fn new(world: Shared) -> Self {
         Self {
@@ -80,13 +86,23 @@ impl Servers {
         let (mut world, mut states) = (self.world.lock(), self.states.lock().unwrap());
         let state = states.entry(name.clone()).or_default();
         let machine = world.machines.get(&name);
-        let facts = facts(&name, address, machine, state);
+        let facts = facts(&name, address, machine, state, world.clock.now());
         match text {
             include_str!("../../src/deliver/facts.sh") => return facts,
-            include_str!("../../src/deliver/trouble.sh")
-            | include_str!("../../src/deliver/probe.sh") => {}
-            // No simulated machine loses a program or a service. The suite `incidents` has those.
-            include_str!("../../src/deliver/repair.sh") if arguments[0] == "look" => {}
+            include_str!("../../src/deliver/trouble.sh") => return silent(&world, arguments),
+            include_str!("../../src/deliver/probe.sh") => {}
+            include_str!("../../src/deliver/repair.sh") => {
+                return repair(world.machines.get_mut(&name), arguments);
+            }
+            include_str!("../../src/deliver/erase.sh") => {
+                world.machines.remove(&name);
+                state.uploads.clear();
+            }
+            REGISTER | "systemctl restart kubelet" => {
+                let machine = world.machines.get_mut(&name).unwrap();
+                (machine.is_registered, machine.is_kubelet_stopped) = (false, false);
+            }
+            _ if text.contains("stat -c '%n %s'") => return backups(machine),
             include_str!("../../src/ops/up/attempt.sh") => match arguments {
                 ["begin", _, note] if machine.is_none() => {
                     state.founding = Some((*note).to_owned())
@@ -109,7 +125,8 @@ impl Servers {
                 deliver(&mut world, (&name, address), state, arguments)
             }
             include_str!("../../src/ops/rescue/survey.sh") => {
-                return facts + &survey(&world, &world.machines[&name], state);
+                let found = machine.map(|it| survey(&world, it, state));
+                return facts + &found.unwrap_or_default();
             }
             _ if text.ends_with(include_str!("../../src/ops/adopt/read.sh")) => {
                 let machine = machine.unwrap();
@@ -152,23 +169,24 @@ impl Transport for Servers {
         take: &mut (dyn FnMut(String) + Send),
     ) -> Result<(), SshError> {
         self.connect(destination, false).await?;
-        self.answer(destination, script)
-            .lines()
-            .map(str::to_owned)
-            .for_each(take);
+        let answer = self.answer(destination, script);
+        if self.world.lock().loses_reply() {
+            return Err(SshError::Lost("Connection reset by peer".to_owned()));
+        }
+        answer.lines().map(str::to_owned).for_each(take);
         Ok(())
     }
 
-    fn read(&self, _: &str, _: &str) -> BoxStream<'static, io::Result<Bytes>> {
-        futures::stream::iter([Err(io::ErrorKind::NotFound.into())]).boxed()
+    /// Only backups are read.
+    fn read(&self, destination: &str, path: &str) -> BoxStream<'static, io::Result<Bytes>> {
+        let (world, (_, path)) = (self.world.lock(), path.split_once("/backups/").unwrap());
+        let agent = world.machines[&name_of(destination)].agent.as_ref();
+        let content = agent.unwrap().backups.complete[path].clone();
+        futures::stream::iter([Ok(content.into())]).boxed()
     }
 
     async fn tunnel(&self, _: &str, to: &HostPort) -> io::Result<HostPort> {
         Ok(to.clone())
-    }
-
-    fn dialer(&self) -> &dyn Dialer {
-        &self.world
     }
 }
 
@@ -178,10 +196,16 @@ fn lines(name: &str, values: impl IntoIterator<Item = impl AsRef<str>>) -> Strin
     })
 }
 
-fn facts(name: &str, address: IpAddr, machine: Option<&Machine>, state: &State) -> String {
+fn facts(
+    name: &str,
+    address: IpAddr,
+    machine: Option<&Machine>,
+    state: &State,
+    now: Timestamp,
+) -> String {
     let mut text = format!(
         "@time {}\n@hostname {name}\n@machine-id {name}\n@architecture {}\n@glibc 2.99\n@systemd yes\n@own {address}\n@address {address}/24 static\n",
-        Clock::system().now().as_second(),
+        now.as_second(),
         std::env::consts::ARCH,
     );
     text +=
@@ -198,6 +222,40 @@ fn facts(name: &str, address: IpAddr, machine: Option<&Machine>, state: &State) 
     text
 }
 
+/// Those of the `targets` that accept no connection.
+fn silent(world: &World, targets: &[&str]) -> String {
+    let is_silent = |target: &&&str| {
+        let (host, port) = target.split_once(' ').unwrap();
+        let found = world.machine_at(host.parse().unwrap());
+        found.is_none_or(|(_, it)| it.listener(port.parse().unwrap()).is_none())
+    };
+    lines("silent", targets.iter().filter(is_silent))
+}
+
+fn backups(machine: Option<&Machine>) -> String {
+    let agent = machine.and_then(|it| it.agent.as_ref());
+    let files = agent.into_iter().flat_map(|it| it.backups.listing());
+    Vec::from_iter(files.map(|(path, size)| format!("{path} {size}"))).join("\n")
+}
+
+/// Only the kubelet and the agent fail here. The suite `incidents` has the other repairs.
+fn repair(machine: Option<&mut Machine>, arguments: &[&str]) -> String {
+    let Some(machine) = machine else {
+        return String::new();
+    };
+    let agent_hangs = machine.agent.as_ref().is_some_and(|it| it.is_stopped);
+    match arguments {
+        ["look", _] => {
+            return lines("stopped", machine.is_kubelet_stopped.then_some("kubelet"))
+                + &lines("hung", agent_hangs.then_some("agent"));
+        }
+        ["start", "kubelet"] => machine.is_kubelet_stopped = false,
+        ["kill-agent"] => machine.agent.as_mut().unwrap().is_stopped = false,
+        _ => panic!("this repair is not simulated: {arguments:?}"),
+    }
+    String::new()
+}
+
 /// What a machine says of its CA and its etcd.
 fn survey(world: &World, machine: &Machine, state: &State) -> String {
     let mut text = lines("ca", machine.disk.text(CA).unwrap().lines())
@@ -205,6 +263,16 @@ fn survey(world: &World, machine: &Machine, state: &State) -> String {
             "journal",
             String::from_utf8_lossy(&state.restore_lock).lines(),
         );
+    text += &lines(
+        "kubelet-runs",
+        (!machine.is_kubelet_stopped).then_some("yes"),
+    );
+    text += &lines(
+        "port",
+        machine
+            .listener(10_270)
+            .map(|it| format!("{:04X}", it.port)),
+    );
     let Some(member) = &machine.servers.member else {
         return text;
     };
@@ -271,7 +339,7 @@ fn deliver(
         None => {
             // Founders are set up before their Secrets exist.
             let labels = json!({names::LABEL_CONTROL_PLANE: "prod"});
-            let annotations = json!({names::ANNOTATION_VERSION: crate::interrupted::VERSION});
+            let annotations = json!({names::ANNOTATION_VERSION: crate::user::VERSION});
             let own = json!({"metadata": {"labels": labels, "annotations": annotations}, "data": {"value": STANDARD.encode(script)}});
             let (id, now) = (
                 seed::id("Secret", &format!("prod-{name}")),
@@ -297,6 +365,8 @@ fn deliver(
             machine.agent = Some(Agent::new(name, &machine.disk));
             machine.servers = machine::Servers::of(&machine.disk);
         }
+        // A worker whose Node was deleted.
+        Some(machine) if machine.is_worker() && !script.is_empty() => machine.is_registered = false,
         Some(_) => return,
     }
     state.deliveries += 1;

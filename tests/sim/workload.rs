@@ -1,7 +1,7 @@
 //! A workload cluster: its API, and what its kubelets and its controller manager do there.
 //!
-//! Pods end as soon as they are evicted, and Nodes stay ready when their machines go off. Nothing holds a Lease, and kubelets
-//! request no serving certificates (`tests/seed/join_security`).
+//! Pods end as soon as they are evicted, and kubelets request no serving certificates (`tests/seed/join_security`). Only
+//! `own_seed` has Leases, and Nodes that turn NotReady.
 
 use std::sync::Arc;
 
@@ -29,7 +29,7 @@ const PULLS: &str = "seedbed.dev/pulls-image-of";
 
 #[derive(Clone, Default)]
 pub struct Workload {
-    store: Store,
+    pub store: Store,
     /// How many certificates were requested.
     requests: usize,
 }
@@ -149,13 +149,7 @@ impl Workload {
             .put(&pod_id(&format!("kube-system/kube-proxy-{node}")), pod, now);
     }
 
-    /// Has every Deployment run, and the kubelets of `nodes` and the operator renew their Leases. Returns whether the operator is
-    /// installed.
-    pub fn run_deployments<'a>(
-        &mut self,
-        nodes: impl Iterator<Item = &'a str>,
-        now: Timestamp,
-    ) -> bool {
+    pub fn run_deployments(&mut self, now: Timestamp) {
         for deployment in self.store.all("Deployment").cloned().collect::<Vec<_>>() {
             let mut running = deployment.json();
             let (generation, count) = (
@@ -167,18 +161,6 @@ impl Workload {
             });
             self.store.put(&deployment.id, running, now);
         }
-        let is_installed = self
-            .store
-            .get(&Id::new("Deployment", "seedbed-system", "seedbed"))
-            .is_some();
-        let leases = nodes.map(|node| ("kube-node-lease", node));
-        for (namespace, name) in leases.chain(is_installed.then_some(("seedbed-system", "seedbed")))
-        {
-            let lease = json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "spec": {"renewTime": format!("{now:.6}")}});
-            self.store
-                .put(&Id::new("Lease", namespace, name), lease, now);
-        }
-        is_installed
     }
 
     pub fn publish_front_proxy(&mut self, bundle: &str, now: Timestamp) {

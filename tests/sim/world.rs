@@ -12,6 +12,7 @@ use seedbed::runtime::clock::Clock;
 
 use crate::etcd::Etcd;
 use crate::machine::Machine;
+use crate::own_seed::Data;
 use crate::seed::Seed;
 use crate::transcript::Log;
 use crate::workload::Workload;
@@ -31,6 +32,10 @@ pub struct World {
     pub is_own_seed: bool,
     /// After so many writes of Secrets, the operator is as good as dead: the seed takes no write any more.
     pub secret_writes_left: Option<u32>,
+    /// So many more writes to machines are answered. The next one is carried out, and its reply is lost.
+    pub replies_left: Option<u32>,
+    /// A snapshot of etcd contains its index here.
+    pub snapshots: Vec<Arc<Data>>,
     pub log: Log,
 }
 
@@ -59,6 +64,8 @@ impl World {
             agents_take: Duration::ZERO,
             is_own_seed: false,
             secret_writes_left: None,
+            replies_left: None,
+            snapshots: Vec::new(),
             log: Log::default(),
         }
     }
@@ -108,11 +115,21 @@ impl World {
         machine.api_server().is_some() && machine.founding.as_ref().is_none_or(has_quorum)
     }
 
+    /// Counts a reply. Returns whether it is the one to lose.
+    pub fn loses_reply(&mut self) -> bool {
+        let left = self.replies_left;
+        self.replies_left = left.and_then(|left| left.checked_sub(1));
+        left == Some(0)
+    }
+
     /// Lets machines do everything that they do by themselves.
     pub fn settle(&mut self) {
         self.start_members();
         for etcd in self.etcds.values_mut() {
             etcd.elect(&self.machines);
+        }
+        if self.is_own_seed {
+            self.replicate();
         }
         // Whether a controller manager signs, by the ControlPlanes that have an API server.
         let mut serving = BTreeMap::<String, bool>::new();
@@ -190,9 +207,9 @@ impl World {
             workload.sign_approved(now);
         }
         let machines = self.machines.iter_mut();
-        for (name, machine) in
-            machines.filter(|(_, one)| one.is_on && one.control_plane.as_deref() == Some(cluster))
-        {
+        for (name, machine) in machines.filter(|(_, one)| {
+            one.is_on && !one.is_kubelet_stopped && one.control_plane.as_deref() == Some(cluster)
+        }) {
             if machine.is_registered {
                 workload.pull_images(name, now);
                 continue;

@@ -1,0 +1,198 @@
+//! Ordinary days of `init`'s cluster. `tests/golden/days` has what `seedbed status` says on each of them.
+
+use regex::Regex;
+use serde_json::Value;
+
+use crate::golden::check_text;
+use crate::incident::Incident::{self, *};
+use crate::user::{UP, User, with_cluster};
+
+/// A text as it reads in the user's folder, with the kubeconfig exported.
+fn as_typed(user: &User, text: &str) -> String {
+    let flags = [
+        "--state prod.seedbed",
+        "--identity identity.txt",
+        "--kubeconfig prod.seedbed/kubeconfig",
+    ];
+    let text = text.replace(&user.file("").display().to_string(), "");
+    let age = Regex::new("[0-9]+ s ago").unwrap();
+    let text = age.replace_all(&text, "some seconds ago").into_owned();
+    flags
+        .iter()
+        .fold(text, |text, flag| text.replace(&format!(" {flag}"), ""))
+}
+
+/// The verdict and the findings of a `status` command.
+async fn told(user: &mut User, command: &str) -> String {
+    let text = user.succeeds(command).await;
+    let is_tree =
+        |line: &&str| line.starts_with("ControlPlane ") || line.starts_with("The operator's last");
+    text.split_inclusive('\n')
+        .take_while(|line| !is_tree(line))
+        .collect()
+}
+
+/// What a command has said on its last run, without passing progress. Its standard output comes last.
+fn said_by(user: &User, command: &str) -> String {
+    let said = user.said();
+    let (_, rest) = said.rsplit_once(&format!("user: {command}")).unwrap();
+    let lines = rest.split_inclusive('\n').skip(1);
+    let own =
+        lines.filter(|line| !line.starts_with("cluster: ") && !line.starts_with("progress: "));
+    own.map(|line| {
+        line.trim_start_matches("output: ")
+            .trim_start_matches("question: ")
+    })
+    .collect()
+}
+
+/// Each incident comes after the repair of the one before.
+fn check_incidents(name: &str, incidents: &[(&[Incident], &str)]) {
+    with_cluster(async |user| {
+        let mut transcript = String::new();
+        for (incidents, reason) in incidents {
+            incidents.iter().for_each(|it| it.strike(&mut user.world()));
+            user.waits(1).await;
+            user.looks_critically().await;
+            // Before the operator brings a server's Node back.
+            user.waits(if *reason == "NodeMissing" { 1 } else { 70 })
+                .await;
+            let findings = &user.looks().await["findings"];
+            assert!(
+                findings[0]["reason"] == *reason && findings[1].is_null(),
+                "{incidents:?}: {findings:#}"
+            );
+            transcript += &format!("# {incidents:?}\n{}", told(user, "status").await);
+            user.follows_advice().await;
+        }
+        check_text(&format!("days/{name}"), &as_typed(user, &transcript));
+    });
+}
+
+#[test]
+fn a_broken_machine_is_one_finding() {
+    check_incidents(
+        "machines",
+        &[
+            (&[PowerCut(2)], "MachineDown"),
+            (&[PowerCut(4)], "MachineDown"),
+            (&[StoppedKubelet(4)], "KubeletDown"),
+            (&[HungAgent(1)], "AgentDown"),
+            (&[DeletedNode(3)], "NodeMissing"),
+            (&[DeletedNode(4)], "NodeMissing"),
+            (&[FullDisk(1)], "DiskFull"),
+            (&[DamagedDatabase(2)], "MemberDamaged"),
+            (&[HungAgent(3), DamagedDatabase(3)], "AgentDown"),
+        ],
+    );
+}
+
+#[test]
+fn what_stops_the_operator_is_named_in_its_place() {
+    check_incidents(
+        "cluster",
+        &[
+            (&[DeletedOperator], "OperatorDown"),
+            (&[DeadWebhook], "WebhookDown"),
+            (&[FullOfHistory], "DatabaseFull"),
+        ],
+    );
+}
+
+#[test]
+fn the_advice_leads_from_a_lost_quorum_to_a_restore() {
+    with_cluster(async |user| {
+        for incident in [PowerCut(1), PowerCut(2)] {
+            incident.strike(&mut user.world());
+        }
+        let mut transcript = told(user, "status").await;
+        transcript += &told(user, "status -f FILE --state STATE").await;
+        user.succeeds("restore -f FILE --state STATE").await;
+        transcript += &said_by(user, "restore");
+        check_text("days/restore", &as_typed(user, &transcript));
+        user.follows_advice().await;
+    });
+}
+
+/// Runs a command, and waits until the cluster is healthy. Returns the findings that were seen meanwhile.
+async fn findings_during(user: &mut User, line: &str) -> Vec<Value> {
+    user.watched = Some(Vec::new());
+    user.succeeds(line).await;
+    user.waits(180).await;
+    let seen = user.watched.take().unwrap();
+    assert_eq!(user.looks().await["health"], "Healthy", "{}", user.said());
+    let mut findings = Vec::from_iter(
+        seen.iter()
+            .flat_map(|it| it["findings"].as_array().unwrap().clone()),
+    );
+    findings.dedup();
+    findings
+}
+
+fn alarms(findings: &[Value]) -> Vec<&Value> {
+    Vec::from_iter(findings.iter().filter(|it| it["severity"] != "Progressing"))
+}
+
+#[test]
+fn a_rollout_raises_no_alarm() {
+    with_cluster(async |user| {
+        user.adds_an_argument();
+        let findings = findings_during(user, UP).await;
+        assert!(alarms(&findings).is_empty(), "{findings:#?}");
+        // A simulated restart takes no time, so the first one is over before the next look.
+        for count in 2..=3 {
+            let is_it = |it: &Value| {
+                let machine = it["machine"].as_str().unwrap_or_default();
+                it["message"] == format!("restarting the API server on {machine} ({count} of 3)")
+            };
+            assert!(findings.iter().any(is_it), "{count}: {findings:#?}");
+        }
+    });
+}
+
+#[test]
+fn a_rotation_raises_no_alarm() {
+    with_cluster(async |user| {
+        let findings =
+            findings_during(user, "rotate -f FILE --state STATE --key ClusterCA --yes").await;
+        // The command answers both of these within seconds.
+        let mut alarms = alarms(&findings);
+        alarms.retain(|it| it["reason"] != "AwaitingApproval" && it["reason"] != "KeysNotSaved");
+        assert!(alarms.is_empty(), "{alarms:#?}");
+        assert!(findings.iter().any(|it| it["reason"] == "Rotating"));
+        check_text("days/rotation", &as_typed(user, &said_by(user, "rotate")));
+    });
+}
+
+#[test]
+fn a_server_that_stays_erased_for_long_still_has_to_be_set_up() {
+    with_cluster(async |user| {
+        user.succeeds("reset cp-2 --return").await;
+        user.waits(900).await;
+        let finding = &user.looks().await["findings"][0];
+        assert!(
+            finding["reason"] == "AwaitingMachines" && finding["machine"] == "cp-2",
+            "{finding}"
+        );
+        user.follows_advice().await;
+    });
+}
+
+#[test]
+fn a_dry_run_changes_nothing() {
+    with_cluster(async |user| {
+        StoppedKubelet(4).strike(&mut user.world());
+        user.adds_an_argument();
+        let before = user.status("ControlPlane", "/observedGeneration");
+        user.succeeds(&format!("{UP} --check")).await;
+        user.waits(10).await;
+        assert!(
+            user.said()
+                .contains("cp-4: would be repaired by starting kubelet"),
+            "{}",
+            user.said()
+        );
+        assert!(user.world().machines["cp-4"].is_kubelet_stopped);
+        assert_eq!(user.status("ControlPlane", "/observedGeneration"), before);
+    });
+}

@@ -1,0 +1,188 @@
+//! What is special about a cluster that manages itself: its operator needs its API, and its etcd holds the seed.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::Method;
+use jiff::{SignedDuration, Timestamp};
+use serde_json::json;
+use sha2::{Digest, Sha256};
+
+use crate::api::Failure;
+use crate::etcd::Etcd;
+use crate::seed::Seed;
+use crate::store::Id;
+use crate::workload::Workload;
+use crate::world::World;
+
+pub const VIRTUAL_IP: &str = "198.18.0.10";
+/// How long a Node stays Ready without a heartbeat.
+const GRACE: SignedDuration = SignedDuration::from_secs(50);
+
+/// The contents of etcd at one time.
+pub struct Data {
+    pub revision: i64,
+    seed: Seed,
+    workload: Workload,
+}
+
+pub fn of_operator(kind: &'static str) -> Id {
+    Id::new(kind, "seedbed-system", "seedbed")
+}
+
+/// The place of a snapshot in [`World::snapshots`].
+pub fn index_of(snapshot: &[u8]) -> usize {
+    usize::from_be_bytes(snapshot[..size_of::<usize>()].try_into().unwrap())
+}
+
+impl World {
+    pub fn workload(&mut self) -> &mut Workload {
+        self.workloads.entry("prod".to_owned()).or_default()
+    }
+
+    pub fn etcd(&mut self) -> &mut Etcd {
+        self.etcds.values_mut().next().unwrap()
+    }
+
+    fn data(&mut self) -> Arc<Data> {
+        Arc::new(Data {
+            revision: self.etcd().revision,
+            seed: self.seed.clone(),
+            workload: self.workload().clone(),
+        })
+    }
+
+    /// A page, and its hash, as etcd sends a database.
+    pub fn take_snapshot(&mut self) -> Bytes {
+        let mut page = self.snapshots.len().to_be_bytes().to_vec();
+        page.resize(4096, 0);
+        // bbolt's magic number.
+        page[16..20].copy_from_slice(&0xED0C_DAED_u32.to_le_bytes());
+        let data = self.data();
+        self.snapshots.push(data);
+        [&page[..], &Sha256::digest(&page)].concat().into()
+    }
+
+    pub fn go_back_to(&mut self, data: &Data) {
+        self.seed = data.seed.clone();
+        *self.workload() = data.workload.clone();
+    }
+
+    /// Members with a quorum catch up, and the others keep what they had when they stopped.
+    pub fn replicate(&mut self) {
+        let has_quorum = self.etcds.values().any(|it| it.has_quorum(&self.machines));
+        for name in Vec::from_iter(self.machines.keys().cloned()) {
+            let machine = &self.machines[&name];
+            let runs = machine
+                .data_of
+                .as_ref()
+                .is_none_or(|it| machine.runs_member(it));
+            let old = match machine.old_data.clone() {
+                None if !runs => Some(self.data()),
+                old => old.filter(|_| !runs || !has_quorum),
+            };
+            self.machines.get_mut(&name).unwrap().old_data = old;
+        }
+    }
+
+    fn has_dead_webhook(&self) -> bool {
+        let mut all = self
+            .workloads
+            .values()
+            .flat_map(|it| it.store.all("ValidatingWebhookConfiguration"));
+        all.any(|it| it["webhooks"][0]["failurePolicy"] == "Fail")
+    }
+
+    fn is_full(&self) -> bool {
+        self.etcds.values().any(|it| it.is_full)
+    }
+
+    /// Why admission or etcd refuses a request. A dry run does not reach etcd.
+    pub fn refusal(&self, request: &http::Request<Bytes>) -> Option<Failure> {
+        let uri = request.uri().to_string();
+        let message = match *request.method() {
+            Method::GET | Method::DELETE => return None,
+            _ if self.has_dead_webhook()
+                && uri.contains("/namespaces/")
+                && !uri.contains("/kube-") =>
+            {
+                r#"Internal error occurred: failed calling webhook "policy.example.net": service "gone" not found"#
+            }
+            _ if self.is_full() && !uri.contains("dryRun") => {
+                "etcdserver: mvcc: database space exceeded"
+            }
+            _ => return None,
+        };
+        Some(Failure(500, "InternalError", message.to_owned()))
+    }
+
+    pub fn has_endpoint(&self) -> bool {
+        self.machine_at(VIRTUAL_IP.parse().unwrap()).is_some()
+    }
+
+    pub fn takes_writes(&self) -> bool {
+        self.has_endpoint() && !self.is_full() && !self.has_dead_webhook()
+    }
+
+    /// Lets the kubelets and Kubernetes' controllers work for a moment. Returns whether an operator leads.
+    pub fn tick(&mut self) -> bool {
+        self.settle();
+        let serving = self.machines.values().find(|it| self.is_ready(it));
+        let Some(serving) = serving.filter(|_| !self.is_full()) else {
+            return false;
+        };
+        let front_proxy = serving.disk.text("/etc/kubernetes/pki/front-proxy-ca.crt");
+        let (front_proxy, now) = (front_proxy.unwrap().to_owned(), self.clock.now());
+        self.workload().publish_front_proxy(&front_proxy, now);
+        self.workload().run_deployments(now);
+        self.run_nodes();
+        let is_installed = self
+            .workload()
+            .store
+            .get(&of_operator("Deployment"))
+            .is_some();
+        let leads = is_installed && !self.has_dead_webhook();
+        if leads {
+            self.renew(&of_operator("Lease"), 15);
+        }
+        leads
+    }
+
+    fn run_nodes(&mut self) {
+        let now = self.clock.now();
+        for node in Vec::from_iter(self.workload().store.all("Node").cloned()) {
+            let name = &node.id.name;
+            let lease = Id::new("Lease", "kube-node-lease", name);
+            let beats = self.machines.get(name).is_some_and(|it| {
+                // The kubelet of a server uses its own API server.
+                let has_api = if it.is_worker() {
+                    self.has_endpoint()
+                } else {
+                    self.is_ready(it)
+                };
+                it.is_on && !it.is_kubelet_stopped && has_api
+            });
+            if beats {
+                self.renew(&lease, 40);
+            }
+            let renewed = self.workload().store.get(&lease);
+            let renewed =
+                renewed.and_then(|it| it.text("/spec/renewTime")?.parse::<Timestamp>().ok());
+            let mut changed = node.json();
+            changed["status"]["conditions"][0] = match renewed.is_some_and(|it| now < it + GRACE) {
+                true => json!({"type": "Ready", "status": "True"}),
+                false => {
+                    json!({"type": "Ready", "status": "Unknown", "message": "Kubelet stopped posting node status."})
+                }
+            };
+            self.workload().store.put(&node.id, changed, now);
+        }
+    }
+
+    pub fn renew(&mut self, lease: &Id, seconds: u32) {
+        let now = self.clock.now();
+        let spec = json!({"renewTime": format!("{now:.6}"), "leaseDurationSeconds": seconds});
+        let object = json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "spec": spec});
+        self.workload().store.put(lease, object, now);
+    }
+}

@@ -1,0 +1,313 @@
+//! Somebody who runs commands on a laptop, while time passes in the simulated world. The operator runs only while it could lead.
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use age::secrecy::ExposeSecret;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use seedbed::cli::run_in;
+use seedbed::context::transport::{SshOptions, Transport};
+use seedbed::context::{Connector, Context, Reporter};
+use seedbed::controllers::Dialer;
+use seedbed::domain::HostPort;
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::command::carry_out;
+use crate::network::client_at;
+use crate::own_seed::VIRTUAL_IP;
+use crate::servers::Servers;
+use crate::simulation::Simulation;
+use crate::world::{Shared, World};
+
+pub const VERSION: &str = "v1.37.1";
+pub const SERVERS: &str = "198.18.0.11 198.18.0.12 198.18.0.13";
+pub const UP: &str = "up -f FILE --state STATE";
+const SECOND: Duration = Duration::from_secs(1);
+/// Simulated seconds that one run of a command may take.
+const LONGEST: u32 = 1800;
+
+/// The user agrees to everything.
+#[derive(Default)]
+pub struct Terminal {
+    /// What commands have said, and what the operator has done.
+    lines: Mutex<String>,
+    steps: Mutex<Option<Vec<String>>>,
+}
+
+impl Terminal {
+    /// While this is set, a command ends after each step that is not in it yet.
+    pub fn steps(&self) -> MutexGuard<'_, Option<Vec<String>>> {
+        self.steps.lock().unwrap()
+    }
+}
+
+impl Reporter for Terminal {
+    fn say(&self, about: &str, text: &str) {
+        self.lines.lock().unwrap().extend([about, ": ", text, "\n"]);
+    }
+
+    fn show(&self, about: &str, step: Option<&str>) {
+        step.inspect(|step| self.say("progress", &format!("{about}: {step}")));
+    }
+
+    fn ask(&self, question: &str) -> io::Result<String> {
+        self.say("question", question);
+        let name = question
+            .strip_suffix(" to go on:")
+            .and_then(|it| it.rsplit(' ').next());
+        Ok(name.unwrap_or("y").to_owned())
+    }
+
+    fn is_attended(&self) -> bool {
+        true
+    }
+
+    fn finished(&self, step: &str, _: Duration) -> bool {
+        let mut steps = self.steps();
+        let lacking = steps
+            .as_mut()
+            .filter(|all| all.iter().all(|known| known != step));
+        lacking.map(|all| all.push(step.to_owned())).is_none()
+    }
+}
+
+struct Laptop {
+    world: Shared,
+    servers: Arc<Servers>,
+}
+
+impl Connector for Laptop {
+    fn ssh(&self, _: SshOptions<'_>) -> io::Result<Arc<dyn Transport>> {
+        Ok(self.servers.clone())
+    }
+
+    fn client(&self, config: kube::Config) -> kube::Result<kube::Client> {
+        let at = HostPort {
+            host: config.cluster_url.host().unwrap().to_owned(),
+            port: config.cluster_url.port_u16().unwrap(),
+        };
+        let pem = |der| {
+            format!(
+                "-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n",
+                STANDARD.encode(der)
+            )
+        };
+        let trusted = Vec::from_iter(config.root_cert.iter().flatten().map(pem));
+        Ok(client_at(&self.world, &at, &trusted.concat()))
+    }
+
+    fn dialer(&self) -> &dyn Dialer {
+        &self.world
+    }
+}
+
+pub struct User {
+    home: TempDir,
+    recipient: String,
+    pub terminal: Arc<Terminal>,
+    pub servers: Arc<Servers>,
+    pub simulation: Simulation,
+    /// While this is set, it gets what `status` says every few seconds.
+    pub watched: Option<Vec<Value>>,
+}
+
+#[expect(deprecated, reason = "commands take the classic keys of age")]
+pub fn with_user(test: impl AsyncFnOnce(&mut User)) {
+    // All operators of a process queue for the same turns to take backups, so two worlds would change each other's timing.
+    static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
+    let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
+    let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
+    seedbed::own_image::set(crate::script::IMAGE.to_owned());
+    let identity = age::x25519::Identity::generate();
+    let simulation = Simulation::new(World {
+        is_own_seed: true,
+        ..World::new()
+    });
+    let mut user = User {
+        home: tempfile::tempdir().unwrap(),
+        recipient: identity.to_public().to_string(),
+        terminal: Arc::default(),
+        servers: Arc::new(Servers::new(simulation.world.clone())),
+        simulation,
+        watched: None,
+    };
+    std::fs::write(user.file("IDENTITY"), identity.to_string().expose_secret()).unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build();
+    runtime.unwrap().block_on(Box::pin(test(&mut user)));
+}
+
+/// The same with `init`'s cluster of three servers and a worker.
+pub fn with_cluster(test: impl AsyncFnOnce(&mut User)) {
+    with_user(async |user| {
+        user.init().await;
+        user.succeeds(&format!("{UP} --recipient KEY")).await;
+        user.waits(120).await;
+        test(user).await;
+    });
+}
+
+impl User {
+    pub fn world(&self) -> MutexGuard<'_, World> {
+        self.simulation.world.lock()
+    }
+
+    pub fn said(&self) -> String {
+        self.terminal.lines.lock().unwrap().clone()
+    }
+
+    /// The place of one of the words in capitals that commands may contain.
+    pub fn file(&self, word: &str) -> PathBuf {
+        self.home.path().join(match word {
+            "FILE" => "cluster.yaml",
+            "STATE" => "prod.seedbed",
+            "IDENTITY" => "identity.txt",
+            _ => "",
+        })
+    }
+
+    pub fn save(&self, manifest: &str) {
+        std::fs::write(self.file("FILE"), manifest).unwrap();
+    }
+
+    /// Changes the manifest. Returns what it was before.
+    pub fn edit(&self, from: &str, to: &str) -> String {
+        let before = std::fs::read_to_string(self.file("FILE")).unwrap();
+        assert!(before.contains(from), "no {from} in {before}");
+        self.save(&before.replacen(from, to, 1));
+        before
+    }
+
+    pub fn adds_an_argument(&self) {
+        self.edit(
+            "  addons:",
+            "  apiServer: {extraArgs: [{name: event-ttl, value: 2h}]}\n  addons:",
+        );
+    }
+
+    pub async fn init(&mut self) {
+        let init = format!(
+            "init {SERVERS} --worker 198.18.0.14 --virtual-ip {VIRTUAL_IP} --kubernetes-version {VERSION} --recipient KEY"
+        );
+        let manifest = self.succeeds(&init).await;
+        self.save(&manifest);
+    }
+
+    pub async fn script(&mut self, lines: &[&str]) {
+        for line in lines {
+            carry_out(&mut self.simulation, line, "").await.unwrap();
+        }
+    }
+
+    pub fn status(&self, kind: &'static str, pointer: &str) -> Value {
+        let object = self.world().seed.get(kind, "prod").unwrap();
+        object["status"]
+            .pointer(pointer)
+            .cloned()
+            .unwrap_or_default()
+    }
+
+    /// The arguments of `seedbed`, with the files that a real user has in their default places.
+    fn words(&self, line: &str) -> Vec<String> {
+        let (command, has_file) = (line.split(' ').next().unwrap(), line.contains(" -f "));
+        let mut defaults = String::new();
+        if has_file && ["up", "restore", "adopt"].contains(&command) {
+            defaults += " --binary /bin/true";
+        }
+        if has_file
+            && ["up", "restore", "status"].contains(&command)
+            && !line.contains("--identity")
+        {
+            defaults += " --identity IDENTITY";
+        }
+        let word = |word: &str| match word {
+            "KEY" => self.recipient.clone(),
+            "FILE" | "STATE" | "IDENTITY" => self.file(word).display().to_string(),
+            _ => word.to_owned(),
+        };
+        format!("seedbed {line}{defaults}")
+            .split(' ')
+            .map(word)
+            .collect()
+    }
+
+    /// A command, which returns its output or its error.
+    fn command(&self, line: &str) -> impl Future<Output = Result<String, String>> + use<> {
+        let (words, terminal) = (self.words(line), Arc::clone(&self.terminal));
+        // As if it were exported. The other commands refuse the flag, or have no use for it.
+        let kubeconfig = self.file("STATE").join("kubeconfig");
+        let has_seed = kubeconfig.exists() && !line.contains(" -f ");
+        let context = Context {
+            connector: Arc::new(Laptop {
+                world: self.simulation.world.clone(),
+                servers: Arc::clone(&self.servers),
+            }),
+            reporter: terminal,
+            clock: self.world().clock.clone(),
+            kubeconfig: has_seed.then_some(kubeconfig),
+            kube_context: None,
+        };
+        async move {
+            let (words, mut out) = (Vec::from_iter(words.iter().map(String::as_str)), Vec::new());
+            let reporter = Arc::clone(&context.reporter);
+            let done = Box::pin(run_in(context, &words, &mut out)).await;
+            let out = String::from_utf8(out).unwrap();
+            if !["status", "init"].contains(&words[1]) {
+                reporter.say("output", &out);
+            }
+            done.map(|_| out).map_err(|error| error.to_string())
+        }
+    }
+
+    /// Runs a command while time passes.
+    pub async fn runs(&mut self, line: &str) -> Result<String, String> {
+        self.terminal.say("user", line);
+        let mut command = Box::pin(self.command(line));
+        for _ in 0..LONGEST {
+            if let Ok(done) = tokio::time::timeout(SECOND, &mut command).await {
+                return done.inspect_err(|error| self.terminal.say("error", error));
+            }
+            self.waits(1).await;
+        }
+        panic!("{line} does not end:\n{}", self.said());
+    }
+
+    pub async fn succeeds(&mut self, line: &str) -> String {
+        let done = self.runs(line).await;
+        done.unwrap_or_else(|_| panic!("{}", self.said()))
+    }
+
+    /// The JSON of a plain `seedbed status`. No time passes in the world.
+    pub async fn looks(&self) -> Value {
+        let said = self.command("status prod -o json").await;
+        said.unwrap_or_else(|error| panic!("{}\nstatus: {error}", self.said()))
+            .parse()
+            .unwrap()
+    }
+
+    pub async fn waits(&mut self, seconds: u32) {
+        for _ in 0..seconds {
+            let (has_operator, mut lines) = (self.world().tick(), Vec::new());
+            if has_operator {
+                lines = self.simulation.run(SECOND).await;
+            } else {
+                self.simulation.restart();
+                self.world().clock.advance(SECOND);
+            }
+            lines.extend(self.world().log.take());
+            lines
+                .iter()
+                .for_each(|line| self.terminal.say("cluster", line));
+            if self.watched.is_some() && self.world().clock.now().as_second() % 3 == 0 {
+                let seen = self.looks().await;
+                self.watched.get_or_insert_default().push(seen);
+            }
+        }
+    }
+}
