@@ -5,8 +5,8 @@ use std::fs;
 use std::thread::{scope, sleep};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
-use serde_json::Value;
+use anyhow::{Context, Result, anyhow, ensure};
+use serde_json::{Value, json};
 use testbed::application::{self, Since};
 use testbed::machine::command_inside;
 use testbed::progress::say;
@@ -15,7 +15,8 @@ use testbed::wait::block_until;
 use testbed::{StateDir, checkout, process};
 
 pub const UP: &str = "seedbed up -f cluster.yaml";
-const LIMIT: Duration = Duration::from_secs(420);
+/// After deletions, the warning about the quota stays until a compaction and a defragmentation, for up to 15 minutes.
+const LIMIT: Duration = Duration::from_mins(16);
 const MACHINES: [&str; 4] = ["server-1", "server-2", "server-3", "server-4"];
 /// A database that fills quickly, and the shortest wait for a lost member.
 const ETCD: &str = r#"  etcd:\n    nodeLoss: {timeout: 1m}\n    extraArgs: [{name: quota-backend-bytes, value: "67108864"}]\n"#;
@@ -122,6 +123,40 @@ impl Cluster {
         Ok(())
     }
 
+    /// Waits until the first finding of a plain `seedbed status` has this `reason` and `server`. Returns the advised command.
+    pub fn finds(&self, reason: &str, server: Option<u8>) -> Result<String> {
+        let machine = json!(server.map(|number| format!("server-{number}")));
+        let mut earlier = Value::Null;
+        eventually(reason, || {
+            let first = self.status()?["findings"][0].clone();
+            if first["message"] != earlier {
+                earlier = first["message"].clone();
+                say(&format!("first finding: {first}"));
+            }
+            ensure!(
+                first["reason"] == reason && first["machine"] == machine,
+                "{earlier}"
+            );
+            Ok(first["command"].as_str().unwrap_or_default().to_owned())
+        })
+    }
+
+    /// Runs an advised command as it is.
+    pub fn follow(&self, command: &str) -> Result<String> {
+        ensure!(!command.is_empty(), "no command was advised");
+        self.run(command).inspect(|said| say(said))
+    }
+
+    /// For an incident that needs nothing but the advised command.
+    pub fn repairs(&self, reason: &str, server: Option<u8>) -> Result<()> {
+        self.follow(&self.finds(reason, server)?).map(drop)
+    }
+
+    fn status(&self) -> Result<Value> {
+        let (_, said) = self.attempt("laptop", "seedbed status prod -o json")?;
+        serde_json::from_str(&said).context(said)
+    }
+
     /// Waits until a script succeeds on the laptop.
     pub fn awaits(&self, what: &str, script: &str) -> Result<()> {
         eventually(what, || self.run(script)).map(drop)
@@ -202,7 +237,9 @@ impl Cluster {
                 most_holders = most_holders.max(self.holders().len());
                 sleep(Duration::from_secs(1));
             }
-            running.join().unwrap()
+            running
+                .join()
+                .map_err(|_| anyhow!("the step has panicked"))?
         })?;
         ensure!(most_holders < 2, "two machines had the virtual IP");
         let after = self.run(&ready_since)?;
@@ -217,14 +254,8 @@ impl Cluster {
         block_until("a healthy cluster", LIMIT, || {
             let since = Since::now();
             sleep(Duration::from_secs(5));
-            let (_, said) = self.attempt("laptop", "seedbed status prod -n clusters -o json")?;
-            let status: Value = serde_json::from_str(&said).context(said)?;
-            ensure!(
-                status["health"] == "Healthy",
-                "{} {}",
-                status["summary"],
-                status["concerns"]
-            );
+            let status = self.status()?;
+            ensure!(status["health"] == "Healthy", "{}", status["findings"]);
             let pods = self.run("kubectl get pods -A --no-headers --field-selector status.phase!=Failed,status.phase!=Succeeded")?;
             let unready: Vec<&str> = pods.lines().filter(|pod| !pod.contains(" 1/1 ")).collect();
             ensure!(unready.is_empty(), "{unready:?}");

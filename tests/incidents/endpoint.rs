@@ -10,7 +10,7 @@ use crate::cluster::{Cluster, UP, eventually};
 
 pub fn deleted_operator(cluster: &Cluster) -> Result<()> {
     cluster.run("kubectl -n seedbed-system delete deployment seedbed --cascade=foreground")?;
-    cluster.up()
+    cluster.repairs("OperatorDown", None)
 }
 
 pub fn dead_webhook(cluster: &Cluster) -> Result<()> {
@@ -28,6 +28,8 @@ pub fn dead_webhook(cluster: &Cluster) -> Result<()> {
     cluster.run(&format!("echo '{webhook}' | kubectl create -f -"))?;
     let said = cluster.fails(UP)?;
     ensure!(said.contains("policy.example.net"), "{said}");
+    cluster.repairs("WebhookDown", None)?;
+    cluster.is_healthy()?;
     cluster
         .run("kubectl delete validatingwebhookconfiguration policy")
         .map(drop)
@@ -36,6 +38,7 @@ pub fn dead_webhook(cluster: &Cluster) -> Result<()> {
 pub fn hung_virtual_ip(cluster: &Cluster) -> Result<()> {
     let holder = cluster.holders().pop().context("nobody has the address")?;
     cluster.on(holder, "systemctl kill -s STOP seedbed-virtual-ip")?;
+    let advice = cluster.finds("EndpointDown", None)?;
     eventually("another holder", || {
         cluster
             .holders()
@@ -43,6 +46,7 @@ pub fn hung_virtual_ip(cluster: &Cluster) -> Result<()> {
             .filter(|now| *now != holder)
             .context("none yet")
     })?;
+    cluster.follow(&advice)?;
     cluster
         .on(holder, "systemctl restart seedbed-virtual-ip")
         .map(drop)
@@ -58,7 +62,7 @@ pub fn deleted_virtual_ip(cluster: &Cluster) -> Result<()> {
         })
     })?;
     operator_keeps_leading(cluster)?;
-    cluster.up()
+    cluster.repairs("EndpointDown", None)
 }
 
 /// To the machines, this is the same as a load balancer that is gone for good.
@@ -70,7 +74,7 @@ pub fn lost_endpoint(cluster: &Cluster) -> Result<()> {
     cluster.run(
         "sed -i 's/host: 10.0.0.10/host: 10.0.0.11/; s/virtualIP: {}/nodeLocal: {}/' cluster.yaml",
     )?;
-    cluster.up()
+    cluster.repairs("EndpointDown", None)
 }
 
 /// The same process holds the Lease for longer than that lasts without a renewal.

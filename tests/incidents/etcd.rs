@@ -16,7 +16,7 @@ const STORE: &str = r#"store() {
     all=/api/v1/namespaces/default/configmaps
     if [ $1 = "$last" ]; then kubectl replace --validate=false --raw $all/$1 -f large.json; else kubectl create --raw $all -f large.json; fi >/dev/null && last=$1
 }"#;
-/// With one request. After slower deletions, the warning stays until the API servers compact, for up to ten minutes.
+/// With one request, so that the operator's next compaction frees them all.
 const DELETE: &str = "kubectl delete --raw '/api/v1/namespaces/default/configmaps?labelSelector=incident' >/dev/null";
 
 /// Stores ConfigMaps until etcd refuses. Their `name` may contain `$n`.
@@ -28,7 +28,9 @@ fn fill(cluster: &Cluster, name: &str) -> Result<()> {
 
 pub fn full_of_history(cluster: &Cluster) -> Result<()> {
     fill(cluster, "large")?;
+    let advice = cluster.finds("DatabaseFull", None)?;
     cluster.awaits("writes", WRITE)?;
+    cluster.follow(&advice)?;
     cluster.run("kubectl delete configmap large").map(drop)
 }
 
@@ -45,19 +47,20 @@ fn fill_with_objects(cluster: &Cluster) -> Result<()> {
 }
 
 pub fn full_of_objects(cluster: &Cluster) -> Result<()> {
-    let warns = "seedbed status prod -n clusters | grep 'of its quota'";
     cluster.run(&format!(
         "{STORE}; for n in $(seq 200); do store early-$n || exit; \
          ssh ubuntu@10.0.0.11 curl -s localhost:2381/metrics | awk '/^etcd_mvcc_db_total_size_in_bytes/ {{ size = $2 }} \
          /^etcd_server_quota_backend_bytes/ {{ exit size < 0.82 * $2 }}' && break; done"
     ))?;
-    cluster.awaits("the warning", warns)?;
+    cluster.finds("DatabaseFilling", None)?;
     fill_with_objects(cluster)?;
     // For longer than a Lease lasts.
     cluster.run("for _ in $(seq 15); do kubectl get service web --request-timeout 10s || exit; sleep 2; done")?;
     cluster.fails(WRITE)?;
+    let advice = cluster.finds("DatabaseFull", None)?;
     cluster.run(DELETE)?;
-    cluster.awaits("writes", WRITE)
+    cluster.awaits("writes", WRITE)?;
+    cluster.follow(&advice).map(drop)
 }
 
 pub fn raised_quota(cluster: &Cluster) -> Result<()> {
@@ -66,13 +69,14 @@ pub fn raised_quota(cluster: &Cluster) -> Result<()> {
         .run(r#"grep -oP 'quota-backend-bytes, value: "\K[0-9]+' cluster.yaml"#)?
         .parse()?;
     cluster.run(&format!("sed -i s/{quota}/{}/ cluster.yaml", 2 * quota))?;
-    cluster.up()?;
+    cluster.repairs("DatabaseFull", None)?;
     cluster.run(&format!("{WRITE} && {DELETE}")).map(drop)
 }
 
 pub fn member_cut_off(cluster: &Cluster) -> Result<()> {
     cluster.clients_leave(3, || cluster.block(3, &["tcp dport 2380"]))?;
     cluster.run(WRITE)?;
+    cluster.repairs("MemberUnhealthy", Some(3))?;
     cluster.unblock(3)
 }
 
@@ -84,7 +88,11 @@ pub fn wrong_argument(cluster: &Cluster) -> Result<()> {
             "cp -p {manifest} . && sed -i 's/^    - etcd$/&\\n    - --no-such-flag/' {manifest}"
         ),
     )?;
-    is_not_replaced(cluster, 2, "")?;
+    let log = cluster.follow(&is_not_replaced(cluster, 2, "MemberDown")?)?;
+    ensure!(
+        log.contains("no-such-flag"),
+        "the log does not show the cause"
+    );
     cluster.on(2, &format!("mv etcd.yaml {manifest}")).map(drop)
 }
 
@@ -95,10 +103,9 @@ pub fn full_disk(cluster: &Cluster) -> Result<()> {
          mount -t tmpfs -o size=1500m,mode=700 small etcd && cp -a --sparse=always etcd-before/. etcd && umount etcd-before && rm -f etcd/member/wal/*.tmp && \
          ! head -c 1500M /dev/zero >etcd/filler && kill -KILL $(pidof etcd)"
     )?;
-    is_not_replaced(cluster, 3, "disk is full")?;
-    cluster
-        .on(3, "rm /var/lib/etcd/filler && systemctl restart kubelet")
-        .map(drop)
+    let advice = is_not_replaced(cluster, 3, "DiskFull")?;
+    cluster.on(3, "rm /var/lib/etcd/filler")?;
+    cluster.follow(&advice).map(drop)
 }
 
 /// The first time, the member is replaced. The second time, that takes a person.
@@ -106,6 +113,11 @@ pub fn damaged_database(cluster: &Cluster) -> Result<()> {
     let damage = "kill -STOP $(pidof etcd) && dd if=/dev/zero of=/var/lib/etcd/member/snap/db bs=1M count=1 conv=notrunc && kill -KILL $(pidof etcd)";
     let old = cluster.run(&member(1, "id"))?;
     cluster.clients_leave(1, || cluster.on(1, damage).map(drop))?;
+    // It exits with 1 while a change is under way.
+    cluster.follow(&format!(
+        "{}; test $? -le 1",
+        cluster.finds("MemberDamaged", Some(1))?
+    ))?;
     cluster.awaits(
         "a new member",
         &format!("{} | grep -v {old}", member(1, "id")),
@@ -114,9 +126,9 @@ pub fn damaged_database(cluster: &Cluster) -> Result<()> {
     cluster.is_healthy()?;
 
     cluster.on(1, damage)?;
-    is_not_replaced(cluster, 1, "damaged again")?;
-    cluster.run("echo server-1 | seedbed reset prod server-1 -n clusters --return")?;
-    cluster.up()
+    let advice = is_not_replaced(cluster, 1, "MemberDamagedAgain")?;
+    cluster.follow(&format!("echo server-1 | {advice}"))?;
+    cluster.repairs("AwaitingMachines", Some(1))
 }
 
 /// A command that prints a field of a server's member.
@@ -126,7 +138,8 @@ fn member(server: u8, field: &str) -> String {
     )
 }
 
-fn keeps_its_members(cluster: &Cluster, during: impl Fn() -> Result<()>) -> Result<()> {
+/// Waits for a finding, and then for longer than `nodeLoss.timeout`. Returns the advised command.
+fn is_not_replaced(cluster: &Cluster, server: u8, reason: &str) -> Result<String> {
     let members = || {
         eventually("the members", || {
             cluster.run(&format!(
@@ -135,19 +148,8 @@ fn keeps_its_members(cluster: &Cluster, during: impl Fn() -> Result<()>) -> Resu
         })
     };
     let before = members()?;
-    during()?;
+    let advice = cluster.finds(reason, Some(server))?;
+    sleep(Duration::from_secs(75));
     ensure!(members()? == before, "a member was replaced");
-    Ok(())
-}
-
-/// Waits until the member is reported with this `message`, and then for longer than `nodeLoss.timeout`.
-fn is_not_replaced(cluster: &Cluster, server: u8, message: &str) -> Result<()> {
-    keeps_its_members(cluster, || {
-        cluster.awaits(
-            "the report",
-            &format!("{} | grep '{message}'", member(server, "message")),
-        )?;
-        sleep(Duration::from_secs(75));
-        Ok(())
-    })
+    Ok(advice)
 }

@@ -13,7 +13,7 @@ pub fn stopped_services(cluster: &Cluster) -> Result<()> {
     let said = cluster.run(&format!("{UP} --check"))?;
     ensure!(said.matches("would be repaired").count() == 2, "{said}");
     cluster.on(4, "! systemctl is-active kubelet")?;
-    cluster.up()?;
+    cluster.repairs("KubeletDown", Some(4))?;
     cluster.on(2, "ctr version")?;
     cluster
         .on(
@@ -26,14 +26,14 @@ pub fn stopped_services(cluster: &Cluster) -> Result<()> {
 pub fn hung_services(cluster: &Cluster) -> Result<()> {
     let kubelet = freeze(cluster, 2, "pidof kubelet")?;
     let containerd = freeze(cluster, 4, "pidof containerd")?;
-    cluster.up()?;
+    cluster.repairs("KubeletDown", Some(2))?;
     has_ended(cluster, 2, &kubelet)?;
     has_ended(cluster, 4, &containerd)
 }
 
 pub fn hung_agent(cluster: &Cluster) -> Result<()> {
     let agent = freeze(cluster, 4, AGENT)?;
-    cluster.up()?;
+    cluster.repairs("AgentDown", Some(4))?;
     ensure!(cluster.on(4, AGENT)? != agent, "it still hangs");
     Ok(())
 }
@@ -44,7 +44,7 @@ pub fn missing_programs(cluster: &Cluster) -> Result<()> {
         4,
         &format!("sha256sum {programs} >sums && rm {programs} && systemctl restart kubelet"),
     )?;
-    cluster.up()?;
+    cluster.repairs("KubeletDown", Some(4))?;
     cluster.on(4, "sha256sum -c sums")?;
     has_heartbeat(cluster, 4)
 }
@@ -55,7 +55,7 @@ pub fn missing_image(cluster: &Cluster) -> Result<()> {
         "the pull to fail",
         "kubectl -n kube-system get pod seedbed-agent-server-2 | grep -E 'ErrImage|ImagePull'",
     )?;
-    cluster.up()?;
+    cluster.repairs("AgentDown", Some(2))?;
     cluster.on(2, AGENT).map(drop)
 }
 
@@ -64,17 +64,21 @@ pub fn changed_hostname(cluster: &Cluster) -> Result<()> {
     cluster.on(4, "hostname renamed && systemctl restart kubelet")?;
     has_heartbeat(cluster, 4)?;
     cluster.on(4, "rm /etc/systemd/system/kubelet.service.d/10-seedbed-*.conf && systemctl daemon-reload && systemctl restart kubelet")?;
-    cluster.up()?;
+    cluster.repairs("NodeNotReady", Some(4))?;
     has_heartbeat(cluster, 4)?;
     cluster.on(4, "hostname server-4").map(drop)
 }
 
 pub fn deleted_server_node(cluster: &Cluster) -> Result<()> {
-    returns_on_another_range(cluster, 2, || Ok(()))
+    returns_on_another_range(cluster, 2, || {
+        let advice = cluster.finds("NodeMissing", Some(2))?;
+        cluster.awaits("its agent to register it", "kubectl get node server-2")?;
+        cluster.follow(&advice).map(drop)
+    })
 }
 
 pub fn deleted_worker_node(cluster: &Cluster) -> Result<()> {
-    returns_on_another_range(cluster, 4, || cluster.up())
+    returns_on_another_range(cluster, 4, || cluster.repairs("NodeMissing", Some(4)))
 }
 
 /// A pod that stays on the Node has to get an address in the new range, and has to be reached there.
@@ -118,6 +122,7 @@ fn returns_on_another_range(
 pub fn hung_api_server_and_member(cluster: &Cluster) -> Result<()> {
     let api_server = cluster.on(3, "pidof kube-apiserver")?;
     cluster.clients_leave(3, || freeze(cluster, 3, "pidof kube-apiserver").map(drop))?;
+    cluster.repairs("ApiServerDown", Some(3))?;
     let member = freeze(cluster, 3, "pidof etcd")?;
     eventually("their restarts", || {
         has_ended(cluster, 3, &api_server).and(has_ended(cluster, 3, &member))
@@ -150,6 +155,10 @@ pub fn hung_controllers(cluster: &Cluster) -> Result<()> {
         let server = cluster.run(&node)?.trim_start_matches("server-").parse()?;
         frozen.push((server, freeze(cluster, server, &process)?));
     }
+    ensure!(
+        cluster.finds("OperatorLate", None)?.is_empty(),
+        "nobody has to act"
+    );
     cluster.up()?;
     cluster.run("kubectl delete $(kubectl get pods -l app=web -o name | head -n 1) && kubectl rollout status deployment web --timeout 1m")?;
     eventually("their restarts", || {
@@ -166,12 +175,13 @@ pub fn dead_server(cluster: &Cluster) -> Result<()> {
         "the operator to notice",
         "kubectl -n clusters get controlplanes.seedbed.dev prod --request-timeout 5s -o jsonpath={.status.readyReplicas} | grep -x 2",
     )?;
+    let advice = cluster.finds("MachineDown", Some(3))?;
     cluster.on(4, "systemctl stop kubelet")?;
     let said = cluster.fails(&format!("echo >>/usr/local/bin/seedbed && {UP}"))?;
     ensure!(said.contains("left out:\n  server-3: "), "{said}");
     cluster.on(4, "systemctl is-active kubelet")?;
     cluster.unblock(3)?;
-    cluster.up()
+    cluster.follow(&advice).map(drop)
 }
 
 /// Stops the process whose ID a script prints. Returns that ID.

@@ -1,5 +1,5 @@
-//! Bad days on the README's cluster, with a worker and an application. Each step breaks something, follows
-//! docs/troubleshooting.md, and has to end healthy.
+//! Bad days on the README's cluster, with a worker and an application. Each step breaks something, checks the first finding of
+//! `seedbed status`, follows its advice, and has to end healthy.
 //!
 //! `STEPS="a b"` runs only those steps. `TESTBED=NAME` uses that testbed, starts it if need be, and leaves it running.
 #![allow(
