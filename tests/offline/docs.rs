@@ -247,6 +247,25 @@ fn commands_of_documents_are_those_of_the_program_and_the_makefile() {
     }
 }
 
+/// `tests/sim/days.rs` writes these files from the real commands.
+#[test]
+fn pages_for_bad_days_show_real_output() {
+    let files = names("tests/golden/days").into_iter();
+    let printed: String = files
+        .map(|name| read(format!("tests/golden/days/{name}")))
+        .collect();
+    for page in ["troubleshooting", "disaster-recovery", "rotation"] {
+        let sessions = blocks(&read(format!("docs/{page}.md")), "console").concat();
+        assert!(!sessions.is_empty(), "{page} shows no output");
+        for line in sessions
+            .lines()
+            .filter(|line| !line.starts_with("$ ") && *line != "...")
+        {
+            assert!(printed.lines().any(|real| real == line), "{page}: {line}");
+        }
+    }
+}
+
 #[test]
 fn shell_blocks_have_valid_syntax() {
     for document in documents() {
