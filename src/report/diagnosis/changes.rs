@@ -116,6 +116,11 @@ pub(super) fn of_control_plane(
         ),
         Phase::Degraded => {
             let of_members = message(view.etcd_conditions(), MEMBERSHIP_SETTLED);
+            // The status of the ControlPlane follows that of its EtcdCluster.
+            if true_reason(view.etcd_conditions(), RECONCILING) == Some(Reason::MembershipChanging)
+            {
+                return Some(working(of_members?));
+            }
             degraded(
                 "the control plane is not ready",
                 of_members.or(facts.message(READY)),
