@@ -174,6 +174,8 @@ fn chromium_drives_it() {
         let mut state = fleet::without_quorum("edge-lisbon");
         state.set("UpToDate", "False", "Outdated", HOSTILE);
         state.machine_down(3, HOSTILE);
+        // The evidence of the first finding, which the fleet's card shows.
+        state.etcd()["conditions"][0]["message"] = json!(HOSTILE);
         let status = &mut state.control_plane["status"];
         status["machines"][2]["name"] = json!(HOSTILE);
         status["machines"][0]["servedCertificates"][0]["name"] = json!(HOSTILE);
