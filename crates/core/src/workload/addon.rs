@@ -65,7 +65,16 @@ pub enum AddonError {
 }
 
 /// Parses an addon. Namespaces come first, then CRDs, and admission webhooks last, because their servers do not run yet.
+/// Leaves out Helm's hooks for deletion, rollback and tests.
 pub fn objects(content: &[u8]) -> Result<Vec<AddonObject>, AddonError> {
+    Ok(objects_and_hooks(content)?.0)
+}
+
+/// The [`objects`], and the hooks that they lack.
+#[doc(hidden)]
+pub fn objects_and_hooks(
+    content: &[u8],
+) -> Result<(Vec<AddonObject>, Vec<AddonObject>), AddonError> {
     let content = uncompressed(content)?;
     let text = std::str::from_utf8(&content).map_err(|_| AddonError::NotText)?;
     let mut options = yaml::bounded();
@@ -93,7 +102,17 @@ pub fn objects(content: &[u8]) -> Result<Vec<AddonObject>, AddonError> {
         "MutatingWebhookConfiguration" | "ValidatingWebhookConfiguration" => 3,
         _ => 2,
     });
-    Ok(objects)
+    Ok(objects.into_iter().partition(is_for_installing))
+}
+
+/// `helm template` also prints what Helm runs only on other occasions, such as a Job that uninstalls the chart.
+fn is_for_installing(object: &AddonObject) -> bool {
+    let is_other = |hook: &str| {
+        let hook = hook.trim().to_ascii_lowercase();
+        hook.ends_with("-delete") || hook.ends_with("-rollback") || hook.starts_with("test")
+    };
+    let hooks = object.value["metadata"]["annotations"]["helm.sh/hook"].as_str();
+    !hooks.is_some_and(|hooks| hooks.split(',').all(is_other))
 }
 
 fn uncompressed(content: &[u8]) -> Result<Cow<'_, [u8]>, AddonError> {
@@ -188,6 +207,23 @@ mod tests {
         let wanted: Vec<_> = kinds.iter().rev().map(|kind| format!("{kind} a")).collect();
         assert_eq!(names(text.as_bytes()), Ok(wanted.clone()));
         assert_eq!(names(&gzip(text.as_bytes())), Ok(wanted));
+    }
+
+    #[test]
+    fn hooks_that_helm_would_not_run_for_an_installation_are_left_out() {
+        for (hooks, is_applied) in [
+            ("pre-delete", false),
+            ("post-delete, Pre-Rollback", false),
+            ("test", false),
+            ("test-success", false),
+            ("pre-install,pre-delete", true),
+            ("post-upgrade", true),
+        ] {
+            let text =
+                document("Job", "a") + &format!("  annotations: {{helm.sh/hook: '{hooks}'}}");
+            let found = objects(text.as_bytes()).map(|all| all.len());
+            assert_eq!(found, Ok(usize::from(is_applied)), "{hooks}");
+        }
     }
 
     #[test]
