@@ -8,11 +8,13 @@ use std::path::{Path, PathBuf};
 use super::changes::ChangeError;
 use super::{Settings, disk};
 use crate::machine::backups::{
-    Disk, FOLDER, Listing, PIECE_BYTES, RESERVE_BYTES, Stored, crowded_out, is_name,
+    Disk, FOLDER, Listing, PIECE_BYTES, RESERVE_BYTES, Stored, crowded_out_before, is_name,
 };
 
 /// The operator writes it last.
 const MANIFEST: &str = "manifest.json";
+/// The causes in a manifest of which the operator's retention spares the newest backup, too.
+const SAFEGUARDS: [&str; 2] = ["Upgrade", "Restore"];
 
 /// A file of a backup.
 pub(super) struct Place {
@@ -89,16 +91,7 @@ impl Place {
             size: space.f_blocks.saturating_mul(space.f_frsize),
             free: disk::free_space(&all)?,
         };
-        let mut stored = Vec::new();
-        for name in entries(&all)?.into_keys() {
-            let files = entries(&all.join(&name))?;
-            stored.push(Stored {
-                name,
-                bytes: files.values().sum(),
-                is_whole: files.contains_key(MANIFEST),
-            });
-        }
-        for name in crowded_out(&stored, &self.backup, disk) {
+        for name in crowded_out(&all, &self.backup, disk)? {
             tracing::info!(backup = name, "deleting an old backup to make room");
             fs::remove_dir_all(all.join(name))?;
         }
@@ -110,6 +103,32 @@ impl Place {
             "the disk of {folder} has less than {needed} GiB free; free some space"
         )))
     }
+}
+
+/// The backups in the folder `all` that have to go.
+fn crowded_out(all: &Path, is_written: &str, disk: Disk) -> io::Result<Vec<String>> {
+    let mut stored = Vec::new();
+    for name in entries(all)?.into_keys() {
+        let files = entries(&all.join(&name))?;
+        stored.push(Stored {
+            name,
+            bytes: files.values().sum(),
+            is_whole: files.contains_key(MANIFEST),
+        });
+    }
+    let cause = |one: &Stored| {
+        let manifest = fs::read(all.join(&one.name).join(MANIFEST)).ok()?;
+        Some(serde_json::from_slice::<serde_json::Value>(&manifest).ok()?.get("cause")?.clone())
+    };
+    let newest = |wanted| stored.iter().rfind(|one| cause(one).is_some_and(|it| it == wanted));
+    // This runs for each piece, and mostly nothing has to go.
+    if crowded_out_before(&[], &stored, is_written, disk).is_empty() {
+        return Ok(Vec::new());
+    }
+    let safeguards = SAFEGUARDS.into_iter().filter_map(newest);
+    let safeguards: Vec<&str> = safeguards.map(|one| &*one.name).collect();
+    let going = crowded_out_before(&safeguards, &stored, is_written, disk);
+    Ok(going.into_iter().map(str::to_owned).collect())
 }
 
 pub(super) fn list(settings: &Settings) -> io::Result<Listing> {
@@ -162,6 +181,21 @@ mod tests {
         assert_eq!(place.read(2).unwrap(), b"cdef");
         place.delete().unwrap();
         assert!(!place.folder.exists());
+    }
+
+    #[test]
+    fn the_newest_backups_from_before_an_upgrade_and_a_restore_go_last() {
+        let all = tempfile::tempdir().unwrap();
+        let causes = ["Upgrade", "Restore", "Upgrade", "Schedule", "Request", "Schedule"];
+        for (name, cause) in ["a", "b", "c", "d", "e", "f"].into_iter().zip(causes) {
+            let manifest = format!("{:100}", serde_json::json!({"cause": cause}).to_string());
+            fs::create_dir(all.path().join(name)).unwrap();
+            fs::write(all.path().join(name).join(MANIFEST), manifest).unwrap();
+        }
+        let going = |size| crowded_out(all.path(), "g", Disk { size, free: size }).unwrap();
+        assert_eq!(going(6000), [""; 0]);
+        assert_eq!(going(4000), ["a", "d"]);
+        assert_eq!(going(1000), ["a", "d", "e", "b", "c"]);
     }
 
     #[test]

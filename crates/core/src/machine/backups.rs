@@ -40,6 +40,16 @@ pub struct Stored {
 /// pods at 15%. They keep a hundredth of a disk that other files have filled, as long as a new one can be written. The one that
 /// `is_written` and the newest whole one stay. `stored` is sorted by name, and so by time.
 pub fn crowded_out<'a>(stored: &'a [Stored], is_written: &str, disk: Disk) -> Vec<&'a str> {
+    crowded_out_before(&[], stored, is_written, disk)
+}
+
+/// The same, but the `safeguards` go only after all others.
+pub fn crowded_out_before<'a>(
+    safeguards: &[&str],
+    stored: &'a [Stored],
+    is_written: &str,
+    disk: Disk,
+) -> Vec<&'a str> {
     let taken: u64 = stored.iter().map(|one| one.bytes).sum();
     let mut lacking = (disk.size / 5).saturating_sub(disk.free);
     if disk.free >= RESERVE_BYTES {
@@ -49,7 +59,9 @@ pub fn crowded_out<'a>(stored: &'a [Stored], is_written: &str, disk: Disk) -> Ve
     let newest = stored.iter().rfind(|one| one.is_whole);
     let may_go =
         |one: &&Stored| one.name != is_written && newest.is_none_or(|it| it.name != one.name);
-    let going = stored.iter().filter(may_go).take_while(|one| {
+    let mut order: Vec<&Stored> = stored.iter().filter(may_go).collect();
+    order.sort_by_key(|one| safeguards.contains(&&*one.name));
+    let going = order.into_iter().take_while(|one| {
         let before = excess;
         excess = excess.saturating_sub(one.bytes);
         before > 0
