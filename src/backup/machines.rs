@@ -1,6 +1,6 @@
 //! A store on several machines, each of which has every file. It works while one of them answers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -128,24 +128,74 @@ impl Machines {
         let mut listings = self.listings().await.map_err(failed)?;
         listings.retain(|(_, files)| !files.contains_key(&path(File::Manifest)));
         if !listings.is_empty() {
-            let lacking = Self {
-                replicas: listings.into_iter().map(|(replica, _)| replica).collect(),
-                failures: Arc::clone(&self.failures),
-            };
-            for file in [File::Capsule, File::Snapshot, File::Manifest] {
-                let (mut content, mut offset, path) = (store.sealed(manifest, file), 0, path(file));
-                while let Some(part) = content.try_next().await? {
-                    let next = offset + part.len() as u64;
-                    if lacking.write_at(&path, offset, part).await.is_err() {
-                        return Ok(self.said());
-                    }
-                    offset = next;
-                }
-                // A failure is noted.
-                let _ = lacking.write(&path, Write::End(offset)).await;
-            }
+            let lacking = listings.into_iter().map(|(replica, _)| replica);
+            self.only(lacking).copy(store, manifest).await?;
         }
         Ok(self.said())
+    }
+
+    /// Copies to `machine` the backups of `store` that it lacks: the safeguards, and then the newest first. After each, it ends
+    /// unless it `may_go_on`. Returns whether the machine has all that it has room for.
+    pub(super) async fn catch_up(
+        &self,
+        store: &Store,
+        machine: &str,
+        may_go_on: impl Fn() -> bool,
+    ) -> Result<bool, Error> {
+        let found = self.replicas.iter().filter(|one| one.machine() == machine);
+        let target = self.only(found.cloned());
+        let held = || async {
+            let listings = target.listings().await;
+            let files = listings.map_err(|error| store.failed(&error))?.remove(0).1;
+            Ok::<BTreeSet<String>, Error>(files.into_keys().collect())
+        };
+        let (mut has, mut folders) = (held().await?, store.folders().await?);
+        folders.retain(|one| one.is_whole() && store.is_own(one.name));
+        let mut lacking = folders.clone();
+        lacking.retain(|one| !has.contains(store.path(one.name, File::Manifest).as_ref()));
+        if !lacking.is_empty() {
+            let safeguards = store.safeguards(&folders).await?;
+            lacking.sort_by_key(|one| !safeguards.contains(&one.name));
+        }
+        for folder in lacking {
+            let copied = async { target.copy(store, &store.manifest(&folder).await?).await };
+            match copied.await {
+                Err(Error::Damaged(..)) => continue,
+                copied => copied?,
+            }
+            let before = std::mem::replace(&mut has, held().await?);
+            // Its agent has made room, so each further one would take the place of a newer one.
+            if !before.is_subset(&has) {
+                break;
+            } else if !may_go_on() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn only(&self, replicas: impl Iterator<Item = Arc<dyn Replica>>) -> Self {
+        Self {
+            replicas: replicas.collect(),
+            failures: Arc::clone(&self.failures),
+        }
+    }
+
+    /// Writes a backup of `store` to these machines. Their failures are only noted.
+    async fn copy(&self, store: &Store, manifest: &Manifest) -> Result<(), Error> {
+        for file in [File::Capsule, File::Snapshot, File::Manifest] {
+            let path = store.path(manifest.name, file).to_string();
+            let (mut content, mut offset) = (store.sealed(manifest, file), 0);
+            while let Some(part) = content.try_next().await? {
+                let next = offset + part.len() as u64;
+                if self.write_at(&path, offset, part).await.is_err() {
+                    return Ok(());
+                }
+                offset = next;
+            }
+            let _ = self.write(&path, Write::End(offset)).await;
+        }
+        Ok(())
     }
 
     /// One for each machine.

@@ -139,6 +139,18 @@ impl Store {
         }
     }
 
+    /// Copies earlier backups to a machine while it `may_go_on`. Returns whether the machine has all that it has room for.
+    pub async fn catch_up(
+        &self,
+        machine: &str,
+        may_go_on: impl Fn() -> bool,
+    ) -> Result<bool, Error> {
+        match &*self.place {
+            Place::Machines(machines) => machines.catch_up(self, machine, may_go_on).await,
+            _ => Ok(true),
+        }
+    }
+
     /// The same store, in which backups of earlier or later clusters with this name are foreign.
     pub fn of(self, owner: Option<Owner>) -> Self {
         Self { owner, ..self }

@@ -183,6 +183,94 @@ async fn the_newest_backups_from_before_an_upgrade_and_a_restore_are_safeguards(
     );
 }
 
+/// A machine that deletes its oldest other backup once it has more than `room`.
+struct Holder {
+    name: &'static str,
+    room: usize,
+    files: std::sync::Mutex<std::collections::BTreeMap<String, Vec<u8>>>,
+}
+
+#[async_trait::async_trait]
+impl Replica for Holder {
+    fn machine(&self) -> &str {
+        self.name
+    }
+
+    async fn list(&self) -> Result<crate::machine::backups::Listing, String> {
+        let files = self.files.lock().unwrap();
+        Ok(files
+            .iter()
+            .map(|(path, bytes)| (path.clone(), bytes.len() as u64))
+            .collect())
+    }
+
+    fn read(self: Arc<Self>, path: String) -> stream::BoxStream<'static, Result<Bytes, String>> {
+        stream::iter([Ok(self.files.lock().unwrap()[&path].clone().into())]).boxed()
+    }
+
+    async fn write(&self, path: &str, write: Write) -> Result<(), String> {
+        let mut files = self.files.lock().unwrap();
+        if let Write::Piece(_, piece) = write {
+            files.entry(path.to_owned()).or_default().extend(piece);
+        }
+        if files.len() > self.room * File::ALL.len() {
+            let backup = |path: &str| path.split_once('/').unwrap().0.to_owned();
+            let oldest = files
+                .keys()
+                .map(|it| backup(it))
+                .find(|it| *it != backup(path));
+            files.retain(|path, _| Some(backup(path)) != oldest);
+        }
+        Ok(())
+    }
+}
+
+#[tokio::test]
+async fn a_new_machine_gets_the_safeguards_first_and_no_more_than_it_has_room_for() {
+    let [old, large, small] = [("old", 9), ("large", 9), ("small", 3)].map(|(name, room)| {
+        Arc::new(Holder {
+            name,
+            room,
+            files: std::sync::Mutex::default(),
+        })
+    });
+    let disk = Disk {
+        store: Store::machines(vec![old.clone()], "prod"),
+        ..Disk::new()
+    };
+    for minutes in 0..7 {
+        let cause = if minutes == 1 {
+            Cause::Upgrade
+        } else {
+            Cause::Schedule
+        };
+        disk.write(name(minutes, OURS), cause, &snapshot(2), true)
+            .await
+            .unwrap();
+    }
+    let held = async |holder: &Arc<Holder>| {
+        let mut folders = Store::machines(vec![holder.clone()], "prod")
+            .folders()
+            .await
+            .unwrap();
+        folders.retain(Folder::is_whole);
+        Vec::from_iter(
+            folders
+                .iter()
+                .map(|one| one.name.time.as_second() / 60 % 60),
+        )
+    };
+    let damaged = format!("{}/capsule.age", name(2, OURS));
+    old.files.lock().unwrap().get_mut(&damaged).unwrap()[0] ^= 1;
+    let store = Store::machines(vec![old, large.clone(), small.clone()], "prod");
+    assert!(!store.catch_up("large", || false).await.unwrap());
+    assert_eq!(held(&large).await, [1]);
+    assert!(store.catch_up("large", || true).await.unwrap());
+    assert_eq!(held(&large).await, [6, 5, 4, 3, 1, 0]);
+    assert!(store.catch_up("small", || true).await.unwrap());
+    assert_eq!(held(&small).await, [6, 5, 4]);
+}
+
 #[test]
 fn backups_stay_those_of_a_cluster_whose_ca_gets_another_key() {
     let ca = |annotations: serde_json::Value| {

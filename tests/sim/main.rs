@@ -45,6 +45,7 @@ mod user_data;
 mod walks;
 mod workload;
 mod world;
+mod years;
 
 use std::panic::catch_unwind;
 use std::sync::Mutex;

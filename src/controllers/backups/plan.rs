@@ -63,6 +63,8 @@ pub struct Order {
     pub cluster_id: Option<String>,
     /// Names and addresses of the machines that keep the backups, if any do.
     pub holders: Vec<(String, String)>,
+    /// Names of the holders that have yet to get the earlier backups. Others lack only what they have missed, or had no room for.
+    pub newcomers: Vec<String>,
     /// A request that has had no answer.
     pub request: Option<String>,
     /// An upgrade that has had no backup.
@@ -170,12 +172,15 @@ fn order(
     let row = stored_row(cluster).cloned().unwrap_or_default();
     let request = annotation(cluster, names::ANNOTATION_BACKUP_REQUESTED);
     let spec = cluster.spec.backup.clone()?;
+    let holders = spec.machines.as_ref().map(|_| holders(cluster));
+    let holders = holders.unwrap_or_default();
+    let newcomers = holders.iter().filter(|holder| {
+        let mut last = history.backup.iter();
+        last.all(|(last, ..)| !last.holders.contains(holder) || last.newcomers.contains(&holder.0))
+    });
     let order = Order {
-        holders: spec
-            .machines
-            .as_ref()
-            .map(|_| holders(cluster))
-            .unwrap_or_default(),
+        newcomers: newcomers.map(|(name, _)| name.clone()).collect(),
+        holders,
         spec,
         cluster_id: cluster.status.as_ref()?.cluster_id.clone(),
         request: request.filter(|request| row.request.as_ref() != Some(request)),
@@ -189,7 +194,7 @@ fn order(
     let is_wanted = order.upgrade.is_some()
         || last.cluster_id != order.cluster_id
         || last.holders != order.holders
-        || (row.missing_on.is_some() && waited >= 3 * PAUSE)
+        || ((row.missing_on.is_some() || !order.newcomers.is_empty()) && waited >= 3 * PAUSE)
         || next.is_none_or(|next| next <= wall);
     let is_time = match history.failures {
         0 => {

@@ -1,6 +1,7 @@
 //! The job that reads the store, takes a backup if one is due, and deletes old ones.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use jiff::SignedDuration;
@@ -35,6 +36,8 @@ const VOLUME: &str = "SEEDBED_BACKUP_VOLUME";
 const AMBIENT: &str = "SEEDBED_BACKUP_AMBIENT_NAMESPACES";
 /// A backup from further in the future was taken under a wrong clock. It must not stop the schedule until then.
 const SKEW: SignedDuration = SignedDuration::from_mins(10);
+/// How long one job goes on copying earlier backups. New backups wait meanwhile, also those of other clusters.
+const CATCH_UP: Duration = Duration::from_secs(60);
 
 pub type Opened = (Store, Policy, Owner);
 
@@ -141,7 +144,7 @@ fn said(error: &Error) -> String {
 }
 
 impl Job {
-    pub(super) async fn back_up(self, order: Order) -> Outcome {
+    pub(super) async fn back_up(self, mut order: Order) -> Outcome {
         let endpoint = order.spec.s3.as_ref().and_then(|s3| s3.endpoint.as_deref());
         let namespace = self.cluster.namespace().unwrap_or_default();
         let turn = turns::wait(&namespace, endpoint.unwrap_or_default()).await;
@@ -152,6 +155,13 @@ impl Job {
             Box::pin(self.carry_out(&order, &mut row)),
         )
         .await;
+        // A request is answered first. The next job goes on with the newcomers.
+        if done.is_ok() && order.request.is_none() && order.upgrade.is_none() {
+            let copied = Box::pin(self.catch_up(&mut order));
+            if let Err(error) = within(Bound::BackupMilliseconds, "the copy", copied).await {
+                tracing::warn!(error = said(&error), "earlier backups are not copied yet");
+            }
+        }
         drop(turn);
         row.failure = done.err().as_ref().map(said);
         row.request = order.request.clone().or(row.request);
@@ -205,6 +215,24 @@ impl Job {
             self.survey(&opened, order, row).await?;
         }
         Ok(())
+    }
+
+    /// Gives the newcomers the earlier backups, which would otherwise go with the last of the machines that have them. Leaves
+    /// those in `order` that are not done.
+    async fn catch_up(&self, order: &mut Order) -> Result<(), Error> {
+        if order.newcomers.is_empty() {
+            return Ok(());
+        }
+        let (store, ..) = open(&self.reach, &self.cluster, &order.spec).await?;
+        let (clock, mut outcome) = (&self.reach.clock, Ok(()));
+        let end = clock.monotonic() + CATCH_UP;
+        for machine in order.newcomers.clone() {
+            match store.catch_up(&machine, || clock.monotonic() < end).await {
+                Ok(true) => order.newcomers.retain(|other| *other != machine),
+                other => outcome = outcome.and(other.map(drop)),
+            }
+        }
+        outcome
     }
 
     /// Writes into `row` what the store holds. Returns its folders, and the newest complete backup of this cluster.
