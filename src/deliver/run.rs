@@ -135,3 +135,31 @@ async fn patiently<T>(
     }
     step().await
 }
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    #[test]
+    fn only_the_newest_two_images_and_those_in_use_stay_pinned() {
+        let (_, rest) = include_str!("unit.sh").split_once("unpin_old() {").unwrap();
+        let (body, _) = rest.split_once("\n}\n").unwrap();
+        let ctr = r#"ctr() {
+            case "$3 $4" in
+            "containers list") echo "0a1b own/seedbed:runs io.containerd.runc.v2" ;;
+            "images label") echo "$5 $6" >&2 ;;
+            *) for image in seedbed:new=50 seedbed:old=9 seedbed:before=40 seedbed:runs=1 seedbed:first pause:3; do
+                case $image in *=*) time=,seedbed.dev/imported=${image#*=} ;; *) time= ;; esac
+                echo "own/${image%=*} type sha256:0 9.9 MiB linux/amd64 io.cri-containerd.pinned=pinned$time"
+            done ;;
+            esac
+        }"#;
+        let script = format!("{ctr}\nunpin_old() {{{body}\n}}\nunpin_old own/seedbed:new");
+        let done = Command::new("sh").args(["-euc", &script]).output().unwrap();
+        assert_eq!(
+            String::from_utf8_lossy(&done.stderr),
+            "own/seedbed:old io.cri-containerd.pinned=\nown/seedbed:first io.cri-containerd.pinned=\n"
+        );
+        assert!(done.status.success());
+    }
+}

@@ -31,7 +31,19 @@ import_image() {
     case $(ctr --version) in *" 1."* | *" v1."*) how= ;; *) how=--local ;; esac
     tar -cf - manifest.json config.json layer.tar | ctr -n k8s.io images import $how -
     # A kubelet that deletes it as unused could never pull it again.
-    ctr -n k8s.io images label "$2" io.cri-containerd.pinned=pinned >/dev/null
+    ctr -n k8s.io images label "$2" io.cri-containerd.pinned=pinned "seedbed.dev/imported=$(date +%s)" >/dev/null
+    unpin_old "$2" || echo "seedbed: warning: its old images of Seedbed stay pinned"
+}
+
+# Lets the kubelet delete Seedbed's images, except for this one, the one before, and those that a container or a static pod has.
+unpin_old() {
+    used=$(ctr -n k8s.io containers list) || return
+    # Those of earlier releases have no time.
+    ctr -n k8s.io images list | awk -v new="$1" -v own="${1%:*}:" 'index($1, own) == 1 && $1 != new && /pinned=pinned/ {
+        print (sub(/.*seedbed.dev\/imported=/, "", $NF) ? $NF + 0 : 0), $1 }' | sort -rn | sed 1d | while read -r _ image; do
+        echo "$used" | grep -qF "$image" || grep -qsF "$image" /etc/kubernetes/manifests/* ||
+            ctr -n k8s.io images label "$image" io.cri-containerd.pinned= >/dev/null || exit
+    done
 }
 
 # Such a worker reaches the API through its agent, so its script only ends once it has the image.
