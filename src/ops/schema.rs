@@ -1,8 +1,9 @@
 //! What the CRDs say about single fields, for commands that have no API server to apply it.
 //!
-//! `resolve` checks everything that Seedbed relies on, and leaves sizes and some names to the API server. Those take only two
+//! `resolve` checks everything that Seedbed relies on, and leaves sizes and some names to the API server. Those take only a few
 //! forms of CEL rule, so this needs no interpreter. `tests/seed/crd_admission/bad_values.rs` compares with a real API server.
 
+use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use regex::bytes::RegexBuilder;
@@ -33,7 +34,8 @@ pub fn violations(kind: &str, spec: &Value) -> Vec<(String, String)> {
 fn check(path: &str, schema: &Value, value: &Value, found: &mut Vec<(String, String)>) {
     let rules = schema["x-kubernetes-validations"].as_array();
     let broken = || rules?.iter().find_map(|rule| broken_rule(rule, value));
-    if let Some(message) = wrong_size(schema, value).or_else(broken) {
+    let wrong = wrong_size(schema, value).or_else(|| wrong_form(schema, value));
+    if let Some(message) = wrong.or_else(broken) {
         return found.push((path.to_owned(), message));
     }
     for (index, item) in value.as_array().into_iter().flatten().enumerate() {
@@ -68,18 +70,67 @@ fn wrong_size(schema: &Value, value: &Value) -> Option<String> {
     }
 }
 
-/// Applies `self.matches('…')` and `has(self.a) != has(self.b)`, and passes over any other rule.
+/// A time that is not as RFC 3339 has it, or two entries of a list with one name.
+fn wrong_form(schema: &Value, value: &Value) -> Option<String> {
+    if let Some(text) = value.as_str().filter(|_| schema["format"] == "date-time") {
+        let form = r"(?i)^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(.\d+)?(Z|[+-]\d\d:\d\d)$";
+        let fix = || format!("is {}; write it as 2027-01-31T12:00:00Z", show(text));
+        return (!matches(form, text)?).then(fix);
+    }
+    let [key] = &schema["x-kubernetes-list-map-keys"].as_array()?[..] else {
+        return None;
+    };
+    let (key, mut seen) = (key.as_str()?, BTreeSet::new());
+    let mut names = value
+        .as_array()?
+        .iter()
+        .filter_map(|item| item[key].as_str());
+    let twice = show(names.find(|name| !seen.insert(*name))?);
+    Some(format!(
+        "has two entries with the {key} {twice}; change one, or merge them"
+    ))
+}
+
+fn matches(pattern: &str, text: &str) -> Option<bool> {
+    // As in RE2, classes such as `\s` are ASCII.
+    let pattern = RegexBuilder::new(pattern).unicode(false).build().ok()?;
+    Some(pattern.is_match(text.as_bytes()))
+}
+
+/// Whether a text breaks `NAME.matches('…')`, which may have further conditions after `&&`, or `NAME in ['…']`.
+fn breaks(expression: &str, name: &str, text: &str) -> Option<bool> {
+    let test = expression.strip_prefix(name)?;
+    if let Some(list) = test.strip_prefix(" in ") {
+        let list: Vec<String> = serde_json::from_str(&list.replace('\'', "\"")).ok()?;
+        return Some(list.iter().all(|one| one != text));
+    }
+    let (pattern, rest) = test.strip_prefix(".matches('")?.split_once("')")?;
+    let is_needed = rest.is_empty() || (rest.starts_with(" && ") && !rest.contains("||"));
+    Some(is_needed && !matches(&pattern.replace(r"\\", r"\"), text)?)
+}
+
+/// Applies what [`breaks`] knows, also inside `self.all(…)`, and `has(self.a) != has(self.b)`. Passes over any other rule.
 fn broken_rule(rule: &Value, value: &Value) -> Option<String> {
     let (expression, message) = (rule["rule"].as_str()?, rule["message"].as_str()?);
+    if let Some(inner) = expression.strip_prefix("self.all(") {
+        let (name, test) = inner.strip_suffix(')')?.split_once(", ")?;
+        let items = value
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(Value::as_str);
+        let keys = value
+            .as_object()
+            .into_iter()
+            .flat_map(|fields| fields.keys());
+        let mut all = items.chain(keys.map(String::as_str));
+        // Not quoted: a recipient may be an identity by mistake.
+        let index = all.position(|text| breaks(test, name, text) == Some(true))?;
+        return Some(format!("entry {} is wrong; {message}", index + 1));
+    }
     match value {
         Value::String(text) => {
-            let (pattern, rest) = expression
-                .strip_prefix("self.matches('")?
-                .split_once('\'')?;
-            let pattern = (rest == ")").then(|| pattern.replace(r"\\", r"\"))?;
-            // As in RE2, classes such as `\s` are ASCII.
-            let pattern = RegexBuilder::new(&pattern).unicode(false).build().ok()?;
-            (!pattern.is_match(text.as_bytes())).then(|| format!("is {}; {message}", show(text)))
+            breaks(expression, "self", text)?.then(|| format!("is {}; {message}", show(text)))
         }
         Value::Object(_) => {
             let has = |side: &str| {
@@ -90,5 +141,58 @@ fn broken_rule(rule: &Value, value: &Value) -> Option<String> {
             (has(one)? == has(other)?).then(|| message.to_owned())
         }
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn what_resolves_but_the_api_refuses_is_a_violation() {
+        let key = format!("age1{}", "q".repeat(58));
+        let addon = |name| json!({"name": name, "content": "a"});
+        let sum = |architecture: &str| json!({"url": {"sha256": {architecture: "a".repeat(64)}}});
+        for (field, inner, good, bad) in [
+            (
+                "addons",
+                "",
+                json!([addon("a"), addon("b")]),
+                json!([addon("a"), addon("a")]),
+            ),
+            (
+                "backup",
+                ".recipients",
+                json!({"recipients": [key]}),
+                json!({"recipients": [key, key.replace("age1", "age1yubikey1")]}),
+            ),
+            (
+                "certificates",
+                ".caValidity",
+                json!({"caValidity": "100h"}),
+                json!({"caValidity": "0000100h"}),
+            ),
+            (
+                "certificates",
+                ".extendCAsAfter",
+                json!({"extendCAsAfter": "2027-01-01T00:00:00.5+01:00"}),
+                json!({"extendCAsAfter": "2027-01-01T00:00Z"}),
+            ),
+            (
+                "kubelet",
+                ".source.url.sha256",
+                json!({"source": sum("arm64")}),
+                json!({"source": sum("riscv64")}),
+            ),
+        ] {
+            let paths = |value| {
+                let found = violations("ControlPlane", &json!({field: value}));
+                Vec::from_iter(found.into_iter().map(|(path, _)| path))
+            };
+            assert_eq!(paths(good), [""; 0]);
+            assert_eq!(paths(bad), [format!("spec.{field}{inner}")]);
+        }
     }
 }
