@@ -4,10 +4,16 @@
     reason = "the age of Debian and Ubuntu cannot open files for post-quantum keys"
 )]
 
+use std::ffi::OsStr;
+use std::fmt;
 use std::path::{Path, PathBuf};
+use std::str::FromStr;
 
 use age::secrecy::ExposeSecret;
 use age::x25519::Identity;
+use clap::builder::{TypedValueParser, ValueParserFactory};
+use clap::error::ErrorKind;
+use clap::{Arg, Command};
 use zeroize::Zeroizing;
 
 use super::files::{private_folder, write_file};
@@ -16,7 +22,53 @@ use crate::backup::Identities;
 use crate::bounds::Bound;
 use crate::context::Context;
 
-pub(crate) type Recipient = age::x25519::Recipient;
+/// A classic public key of age.
+#[derive(Clone, Debug)]
+pub(crate) struct Recipient(age::x25519::Recipient);
+
+impl FromStr for Recipient {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        text.parse().map(Self).map_err(|_| {
+            "is no classic public key of age, which is age1 and 58 more characters; keys of SSH and of plugins do not work. \
+             age-keygen -y FILE prints that of an identity"
+        })
+    }
+}
+
+impl fmt::Display for Recipient {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.0)
+    }
+}
+
+/// clap's own parser would repeat a wrong value, which may be the identity.
+#[derive(Clone)]
+pub(crate) struct RecipientParser;
+
+impl TypedValueParser for RecipientParser {
+    type Value = Recipient;
+
+    fn parse_ref(
+        &self,
+        _: &Command,
+        _: Option<&Arg>,
+        text: &OsStr,
+    ) -> Result<Recipient, clap::Error> {
+        let wrong =
+            |why| clap::Error::raw(ErrorKind::ValueValidation, format!("--recipient {why}\n"));
+        text.to_string_lossy().parse().map_err(wrong)
+    }
+}
+
+impl ValueParserFactory for Recipient {
+    type Parser = RecipientParser;
+
+    fn value_parser() -> RecipientParser {
+        RecipientParser
+    }
+}
 
 /// The file with the user's own identity.
 fn own_file() -> Result<PathBuf> {
@@ -44,7 +96,7 @@ pub(crate) fn existing() -> Result<Option<Recipient>> {
             path.display()
         )
     };
-    Ok(Some(identity.ok_or_else(unusable)?.to_public()))
+    Ok(Some(Recipient(identity.ok_or_else(unusable)?.to_public())))
 }
 
 /// The same, but makes the identity if it is missing.
@@ -63,7 +115,7 @@ pub(crate) fn own(context: &Context) -> Result<Recipient> {
             path.display()
         ),
     );
-    Ok(identity.to_public())
+    Ok(Recipient(identity.to_public()))
 }
 
 /// The `given` recipients, or else the user's own.
