@@ -1,21 +1,25 @@
 //! Reads objects of Seedbed's kinds from files, and the Secrets and ConfigMaps that they refer to.
 
+mod repeated;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
+use kube::core::ObjectMeta;
 use kube::core::object::{HasSpec, HasStatus};
 use kube::{Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
+use serde_json::{Value, json};
 
+use self::repeated::Repeated;
 use super::input;
 use crate::bounds::Bound;
 use crate::controllers::references::contents_of;
 use crate::crd::{ControlPlane, EtcdCluster, NodePool};
-use crate::domain::{list_items, unknown_fields, untrusted};
+use crate::domain::{list_items, show, unknown_fields, untrusted};
 use crate::own_image::{self, HasAgent as _};
 use crate::resolve::fields::{Content, source_references};
 use crate::resolve::fields::{ContentRef, ReferencedData};
@@ -40,6 +44,15 @@ pub(crate) enum ManifestError {
     NotText(String),
     #[error("{0} is not YAML")]
     NotYaml(String, #[source] Box<serde_saphyr::Error>),
+    #[error(
+        "{file}, line {again}: {key} stands twice with different values, first in line {first}; merge the two, or add the \"- \" or \"---\" that is missing"
+    )]
+    Repeated {
+        file: String,
+        key: String,
+        first: usize,
+        again: usize,
+    },
     #[error(
         "{0} holds no ControlPlane, EtcdCluster or NodePool of {API_VERSION}; give at least one"
     )]
@@ -81,6 +94,8 @@ pub(crate) struct Manifest {
     pub(crate) node_pools: Vec<NodePool>,
     pub(crate) secrets: BTreeMap<String, Secret>,
     pub(crate) config_maps: BTreeMap<String, ConfigMap>,
+    /// What the files have beside these, with the reason and the fix.
+    pub(crate) skipped: Vec<String>,
 }
 
 /// Reads files; `-` is standard input. Leaves out the status of objects, which only the operator writes.
@@ -109,6 +124,11 @@ pub(crate) fn parse(
         let (name, text) = file?;
         paths.push(name.clone());
         for document in documents(&name, text)? {
+            if document["apiVersion"] == API_VERSION {
+                let known: ObjectMeta =
+                    serde_json::from_value(document["metadata"].clone()).unwrap_or_default();
+                manifest.skip_unknown(&document, &json!({"metadata": known}), "metadata");
+            }
             match (&document["apiVersion"], document["kind"].as_str()) {
                 (version, Some("ControlPlane")) if version == API_VERSION => {
                     manifest.control_planes.push(own(&document)?);
@@ -209,7 +229,7 @@ impl Manifest {
         }
     }
 
-    fn metadata(&self) -> impl Iterator<Item = &kube::core::ObjectMeta> {
+    fn metadata(&self) -> impl Iterator<Item = &ObjectMeta> {
         let control_planes = self.control_planes.iter().map(Resource::meta);
         let etcd_clusters = self.etcd_clusters.iter().map(Resource::meta);
         let node_pools = self.node_pools.iter().map(Resource::meta);
@@ -230,34 +250,71 @@ impl Manifest {
         Ok(())
     }
 
-    /// Adds the Secrets and ConfigMaps of the same namespace.
+    /// Adds the Secrets and ConfigMaps of the same namespace, and notes the other documents.
     fn add_contents(&mut self, documents: &[Value]) -> Result<(), ManifestError> {
         let own = self.namespace();
-        // What SOPS has encrypted is readable in the seed only, and not what machines get.
-        let readable = |one: &&Value| one["apiVersion"] == "v1" && one["sops"].is_null();
-        for document in documents.iter().filter(readable) {
+        for document in documents {
             let given = document.pointer("/metadata/namespace");
             let given = given.and_then(Value::as_str);
-            if given.is_some() && own.is_some() && given != own.as_deref() {
+            let is_elsewhere = given.is_some() && own.is_some() && given != own.as_deref();
+            let kind = text(document, "/kind");
+            let why = if document["apiVersion"] == API_VERSION {
+                "apply it with kubectl"
+            } else if document["apiVersion"] != "v1" || !["Secret", "ConfigMap"].contains(&&*kind) {
+                "put it into spec.addons, or apply it with kubectl"
+            } else if !document["sops"].is_null() {
+                // It is readable in the seed only, and not what machines get.
+                "SOPS has encrypted it, so give the output of sops -d"
+            } else if is_elsewhere {
+                "give it the namespace of the ControlPlane, or put it into spec.addons"
+            } else {
+                self.add_content(document)?;
                 continue;
-            }
-            match document["kind"].as_str() {
-                Some("Secret") => {
-                    let mut secret: Secret = typed(document)?;
-                    // As the API server merges them.
-                    let text = secret.string_data.take().unwrap_or_default().into_iter();
-                    let text = text.map(|(key, text)| (key, ByteString(text.into_bytes())));
-                    secret.data.get_or_insert_default().extend(text);
-                    self.secrets.insert(secret.name_any(), secret);
-                }
-                Some("ConfigMap") => {
-                    let config_map: ConfigMap = typed(document)?;
-                    self.config_maps.insert(config_map.name_any(), config_map);
-                }
-                _ => {}
-            }
+            };
+            self.skipped
+                .push(format!("{} is skipped; {why}", named(document)));
         }
         Ok(())
+    }
+
+    fn add_content(&mut self, document: &Value) -> Result<(), ManifestError> {
+        let replaces = if document["kind"] == "Secret" {
+            let mut secret: Secret = typed(document)?;
+            self.skip_unknown(document, &json!(secret), "");
+            // As the API server merges them.
+            let text = secret.string_data.take().unwrap_or_default().into_iter();
+            let text = text.map(|(key, text)| (key, ByteString(text.into_bytes())));
+            secret.data.get_or_insert_default().extend(text);
+            let earlier = self.secrets.insert(secret.name_any(), secret.clone());
+            earlier.is_some_and(|earlier| earlier != secret)
+        } else {
+            let config_map: ConfigMap = typed(document)?;
+            self.skip_unknown(document, &json!(config_map), "");
+            let earlier = self
+                .config_maps
+                .insert(config_map.name_any(), config_map.clone());
+            earlier.is_some_and(|earlier| earlier != config_map)
+        };
+        let twice = || {
+            format!(
+                "{} stands twice, and the first is skipped; keep one",
+                named(document)
+            )
+        };
+        self.skipped.extend(replaces.then(twice));
+        Ok(())
+    }
+
+    /// Notes the fields that are not `known`, if their path begins with `below`.
+    fn skip_unknown(&mut self, document: &Value, known: &Value, below: &str) {
+        let unknown = unknown_fields("", document, known).into_iter();
+        for field in unknown.filter(|field| field.path.starts_with(below)) {
+            self.skipped.push(format!(
+                "{}: unknown field {} is skipped; check its spelling and place",
+                named(document),
+                show(&field.path)
+            ));
+        }
     }
 
     /// The keys of Secrets and ConfigMaps that all objects refer to.
@@ -302,6 +359,14 @@ pub(crate) fn title<K: Resource<DynamicType = ()>>(object: &K) -> String {
     format!("{} {}", K::kind(&()), object.name_any())
 }
 
+/// The same for any document.
+fn named(document: &Value) -> String {
+    match ["/kind", "/metadata/name"].map(|field| untrusted(&text(document, field), 253)) {
+        [kind, _] if kind.is_empty() => "a document without a kind".to_owned(),
+        [kind, name] => format!("{kind} {name}"),
+    }
+}
+
 /// The documents of a file; `name` is what to call it.
 fn documents(name: &str, text: Vec<u8>) -> Result<Vec<Value>, ManifestError> {
     if text.len() > Bound::ManifestBytes.limit() {
@@ -315,6 +380,19 @@ fn documents(name: &str, text: Vec<u8>) -> Result<Vec<Value>, ManifestError> {
     }
     let documents = yaml::documents(&text, options)
         .map_err(|error| ManifestError::NotYaml(name.to_owned(), Box::new(error)))?;
+    if let Some(Repeated {
+        key,
+        lines: [first, again],
+    }) = repeated::first(&text)
+    {
+        let (file, key) = (name.to_owned(), show(&key));
+        return Err(ManifestError::Repeated {
+            file,
+            key,
+            first,
+            again,
+        });
+    }
     let documents = documents.into_iter().filter(|one| !one.is_null());
     Ok(documents.flat_map(list_items).collect())
 }
