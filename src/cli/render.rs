@@ -17,13 +17,13 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use super::machines::{self, Holder, PLACEHOLDER, RenderError, Rendered};
-use super::manifest::{self, Manifest, title};
+use super::manifest::{self, Manifest};
 use super::objects::{self, Objects};
 use crate::context::Context;
-use crate::domain::{ControlPlane, Workers};
+use crate::domain::ControlPlane;
 use crate::machine_config::Contents;
 use crate::ops::pki_folder::PkiFolder;
-use crate::ops::warnings::{KUBELET, of_each_machine, templates, unknown_settings, warnings};
+use crate::ops::warnings;
 use crate::own_image;
 use crate::pki::secret_names;
 use crate::tokens::Token;
@@ -105,7 +105,7 @@ pub(super) fn render(
         keys.inspect(|keys| of_cas.borrow_mut().extend(keys.warning(of)))
     };
     let rendered = machines::render(&objects, keys, Some(&token))?;
-    let mut warned = warned(&objects, &rendered) + &unexpanded(&manifest);
+    let mut warned = warned(&manifest, &objects, &rendered);
     let again = |objects: &Objects| machines::render(objects, keys, Some(&token)).err();
     let of_checks = ignored::warnings(&manifest, again);
     for warning in of_cas.take().into_iter().chain(of_checks) {
@@ -145,69 +145,23 @@ pub(super) fn render(
     Ok(())
 }
 
-/// A line for each warning about a control plane or a pool.
-fn warned(objects: &Objects, rendered: &[Rendered]) -> String {
-    let mut lines = String::new();
-    for of in &objects.control_planes {
-        let own = rendered
-            .iter()
-            .filter(|one| one.kind == "ControlPlane" && one.name == of.name);
-        let machines = own.flat_map(|one| &one.machines);
-        let machines: Vec<_> = machines.map(|(_, contents)| &contents.machine).collect();
-        for warning in warnings(of, &machines) {
-            lines += &format!("warning: ControlPlane {}: {warning}\n", of.name);
-        }
-    }
-    for pool in &objects.node_pools {
-        let workers = match &pool.workers {
-            Workers::Listed(workers) => workers.iter().collect(),
-            // It stands for several.
-            Workers::Open { worker, .. } => vec![worker; 2],
-        };
-        let sockets = workers.iter().map(|worker| worker.cri_socket.as_str());
-        let shared = of_each_machine(&pool.cluster.kubelet, sockets.collect());
-        for warning in shared
-            .into_iter()
-            .chain(unknown_settings(KUBELET, &pool.cluster.kubelet.config))
-        {
-            lines += &format!("warning: NodePool {}: {warning}\n", pool.name);
-        }
-    }
+/// A line for each warning about the objects.
+fn warned(manifest: &Manifest, objects: &Objects, rendered: &[Rendered]) -> String {
+    let mut found = warnings::of_objects(objects, rendered);
     let agents = objects.control_planes.iter().map(|of| &of.agent);
     let agents = agents.chain(objects.etcd_clusters.iter().map(|of| &of.agent));
     let agents = agents.chain(objects.node_pools.iter().map(|of| &of.cluster.agent));
     let (unknown, variable) = (manifest::UNKNOWN_IMAGE, own_image::VARIABLE);
     if agents.flatten().any(|agent| agent.image == unknown) {
-        lines += &format!(
-            "warning: {unknown} stands for the image of agents; to boot from these files, set {variable} or spec.agent.image\n"
-        );
+        found.push(format!(
+            "{unknown} stands for the image of agents; to boot from these files, set {variable} or spec.agent.image"
+        ));
     }
-    lines
-}
-
-/// A line for each template in the specs.
-fn unexpanded(manifest: &Manifest) -> String {
-    let control_planes = manifest
-        .control_planes
+    found.extend(warnings::unexpanded(manifest));
+    found
         .iter()
-        .map(|of| (title(of), templates(&of.spec)));
-    let etcd_clusters = manifest
-        .etcd_clusters
-        .iter()
-        .map(|of| (title(of), templates(&of.spec)));
-    let node_pools = manifest
-        .node_pools
-        .iter()
-        .map(|of| (title(of), templates(&of.spec)));
-    let mut lines = String::new();
-    for (object, problems) in control_planes.chain(etcd_clusters).chain(node_pools) {
-        lines.extend(
-            problems
-                .iter()
-                .map(|problem| format!("warning: {object}: {problem}\n")),
-        );
-    }
-    lines
+        .flat_map(|one| ["warning: ", one, "\n"])
+        .collect()
 }
 
 /// Assembles the user data of an object's machines. A single object has no folder of its own in the output.

@@ -20,6 +20,7 @@ use crate::objects::names;
 use crate::resolve::{control_plane, etcd_cluster, node_pool};
 
 /// Everything that machines are rendered from.
+#[derive(Clone)]
 pub(crate) struct Objects {
     /// Those on machines of their own.
     pub(crate) etcd_clusters: Vec<EtcdCluster>,

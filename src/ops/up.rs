@@ -7,6 +7,7 @@
 
 mod attempt;
 mod founding;
+mod inputs;
 mod preflight;
 mod repairs;
 mod review;
@@ -59,6 +60,7 @@ struct Up<'a> {
 pub(crate) async fn up(site: &Site, request: &Request<'_>) -> Result<()> {
     let program = Program::read(request.options.binary.as_deref())?;
     let objects = resolve(&site.manifest, &program.image)?;
+    inputs::check(site, &objects)?;
     let control_plane = &objects.control_planes[0].clone();
     let operator = Operator::new(control_plane, site.object(), &program);
     let up = Up {
@@ -451,6 +453,11 @@ fn resolve(manifest: &Manifest, image: &str) -> Result<Objects> {
     } else {
         for (name, content) in manifest.addons() {
             addon::objects(&content).map_err(|error| format!("spec.addons[{name}] {error}"))?;
+        }
+        // Only age finds a typing error, with which no backup could be taken.
+        if let Some(backup) = &object.spec.backup {
+            crate::backup::seal(&[], &backup.recipients)
+                .map_err(|error| format!("spec.backup.{error}"))?;
         }
         return Ok(objects);
     };

@@ -1,15 +1,19 @@
-//! What may be a mistake in a ControlPlane, but works on some machines, so that nothing refuses it. Pure.
+//! What may be a mistake in a manifest, but works on some machines, so that nothing refuses it. Pure.
 
 mod pods;
 mod templates;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use seedbed_core::workload::addon::AddonObject;
 use serde_json::Value;
 
+use super::machines::Rendered;
+use super::manifest::{Manifest, title};
+use super::objects::Objects;
 use crate::crd::HostPathMount;
-use crate::domain::{ControlPlane, EtcdCredentials, Kubelet, show};
+use crate::domain::{ControlPlane, EtcdCredentials, Kubelet, Workers, show};
 use crate::machine::MachineSpec;
 use crate::manifests::read_by;
 use crate::versions::{newer_patch_note, unlisted_fields};
@@ -21,8 +25,78 @@ pub(crate) const KUBELET: (&str, &str) = ("spec.kubelet.config", "KubeletConfigu
 /// The same for kube-proxy.
 pub(crate) const KUBE_PROXY: (&str, &str) = ("spec.kubeProxy.config", "KubeProxyConfiguration");
 
+/// A line for each warning about a control plane or a pool.
+pub(crate) fn of_objects(objects: &Objects, rendered: &[Rendered]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for of in &objects.control_planes {
+        let own = rendered
+            .iter()
+            .filter(|one| one.kind == "ControlPlane" && one.name == of.name);
+        let machines = own.flat_map(|one| &one.machines);
+        let machines: Vec<_> = machines.map(|(_, contents)| &contents.machine).collect();
+        for warning in warnings(of, &machines) {
+            lines.push(format!("ControlPlane {}: {warning}", of.name));
+        }
+    }
+    for pool in &objects.node_pools {
+        let workers = match &pool.workers {
+            Workers::Listed(workers) => workers.iter().collect(),
+            // It stands for several.
+            Workers::Open { worker, .. } => vec![worker; 2],
+        };
+        let sockets = workers.iter().map(|worker| worker.cri_socket.as_str());
+        let shared = of_each_machine(&pool.cluster.kubelet, sockets.collect());
+        for warning in shared
+            .into_iter()
+            .chain(unknown_settings(KUBELET, &pool.cluster.kubelet.config))
+        {
+            lines.push(format!("NodePool {}: {warning}", pool.name));
+        }
+    }
+    lines
+}
+
+/// A line for each template in the specs.
+pub(crate) fn unexpanded(manifest: &Manifest) -> Vec<String> {
+    let control_planes = manifest
+        .control_planes
+        .iter()
+        .map(|of| (title(of), templates(&of.spec)));
+    let etcd_clusters = manifest
+        .etcd_clusters
+        .iter()
+        .map(|of| (title(of), templates(&of.spec)));
+    let node_pools = manifest
+        .node_pools
+        .iter()
+        .map(|of| (title(of), templates(&of.spec)));
+    let mut lines = Vec::new();
+    for (object, problems) in control_planes.chain(etcd_clusters).chain(node_pools) {
+        lines.extend(
+            problems
+                .iter()
+                .map(|problem| format!("{object}: {problem}")),
+        );
+    }
+    lines
+}
+
+/// What to say of an object that [`addon::objects`](seedbed_core::workload::addon::objects) leaves out.
+pub(crate) fn hook(object: &AddonObject) -> String {
+    format!("{object} is left out, because it is a Helm hook for a deletion, a rollback or a test")
+}
+
+/// The namespaces of these objects that neither they nor Kubernetes create. `helm template` prints no Namespace.
+pub(crate) fn lacking_namespaces(objects: &[AddonObject]) -> BTreeSet<&str> {
+    let created = objects.iter().filter(|one| one.kind == "Namespace");
+    let mut present = vec!["default", "kube-system", "kube-public", "kube-node-lease"];
+    present.extend(created.map(|one| &*one.name));
+    let used = objects.iter().filter_map(|one| one.namespace.as_deref());
+    used.filter(|name| !present.contains(name)).collect()
+}
+
 /// The warnings about a control plane with these rendered machines.
-pub(crate) fn warnings(control_plane: &ControlPlane, machines: &[&MachineSpec]) -> Vec<String> {
+fn warnings(control_plane: &ControlPlane, machines: &[&MachineSpec]) -> Vec<String> {
     let mut found = Vec::new();
     let newer = newer_patch_note(control_plane.version);
     found.extend(newer.map(|note| format!("spec.version: {note}")));
@@ -83,7 +157,7 @@ pub(crate) fn warnings(control_plane: &ControlPlane, machines: &[&MachineSpec]) 
 }
 
 /// The warnings about settings of all kubelets that belong to each machine. `sockets` has the container runtime's of each.
-pub(crate) fn of_each_machine(kubelet: &Kubelet, sockets: Vec<&str>) -> Vec<String> {
+fn of_each_machine(kubelet: &Kubelet, sockets: Vec<&str>) -> Vec<String> {
     let text = |field: &str| {
         kubelet
             .config
