@@ -1,6 +1,7 @@
 //! `seedbed init`: asks servers over SSH, and prints a manifest for them. `draft` writes it, and is pure.
 
 mod draft;
+mod name;
 mod plugin;
 mod routes;
 mod server;
@@ -8,7 +9,7 @@ mod server;
 use std::error::Error;
 use std::io::Write;
 use std::net::IpAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use ipnet::IpNet;
@@ -52,9 +53,9 @@ pub(super) struct Init {
     #[arg(long, value_name = "HOST")]
     endpoint: Option<String>,
 
-    /// Name of the ControlPlane.
-    #[arg(long, default_value = "prod")]
-    name: String,
+    /// Name of the ControlPlane. Default: prod, or prod-2 and so on if prod.seedbed belongs to other servers.
+    #[arg(long)]
+    name: Option<String>,
 
     /// Namespace of the objects.
     #[arg(short, long, default_value = "clusters")]
@@ -108,7 +109,13 @@ pub(super) async fn init(
     args: Init,
     out: &mut impl Write,
 ) -> Result<(), Box<dyn Error>> {
-    let plugin = Plugin::read(&args.cni)?;
+    if context.kubeconfig.is_some() || context.kube_context.is_some() {
+        context.say(
+            "warning",
+            "init asks no seed, so --kubeconfig and --context have no effect",
+        );
+    }
+    let plugin = Plugin::read(&args.cni, |text| context.say("--cni", text))?;
     let host = |destination: &String| Host {
         name: destination.clone(),
         destination: destination.clone(),
@@ -139,13 +146,14 @@ pub(super) async fn init(
             "has a proxy in /etc/environment, which all machines get",
         );
     }
+    let name = name::choose(context, Path::new(""), args.name.as_deref(), &servers);
     let cluster = Cluster {
         network: args.network,
         plugin: &plugin,
         proxy: args.proxy.as_deref().or(found),
         mirrors: &args.mirrors,
         recipients: &recipients,
-        name: &args.name,
+        name: &name,
         namespace: &args.namespace,
         version: version.ok_or("give --kubernetes-version")?,
         virtual_ip: args.virtual_ip,

@@ -28,7 +28,9 @@ ip -o address show | awk '{ sub("/.*", "", $4); print $4 }' | each own
 cat /proc/net/tcp /proc/net/tcp6 | awk '$4 == "0A" { sub(".*:", "", $2); print $2 }' | sort -u | each port
 
 ip -o route show | awk '$1 ~ /\// && !/ dev (cni|flannel|cali|cilium|tunl|vxlan)/ && !/^blackhole/ { print $1 }' | head -n 64 | each route
-sed -n 's/^\(export \)\{0,1\}https_proxy=//Ip' /etc/environment | tr -d "\"'" | each proxy
+setting() { sed -n "s/^[[:blank:]]*\(export \)\{0,1\}$1=//Ip" /etc/environment | tr -d "\"'"; }
+setting https_proxy | each proxy
+setting no_proxy | each no-proxy
 [ -w /usr/bin ] || [ ! -w /etc ] || fact read-only-usr yes
 
 for program in ip curl wget tar gzip ctr runc; do ! has $program || fact program $program; done

@@ -24,6 +24,7 @@ mod expectations;
 #[path = "../support/golden.rs"]
 mod golden;
 mod incident;
+mod inputs;
 mod interrupted;
 #[path = "../support/kstatus.rs"]
 mod kstatus;

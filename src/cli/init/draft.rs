@@ -58,8 +58,11 @@ pub(super) fn manifest(
 ) -> Result<String, Box<dyn Error>> {
     let machines = cluster.machines(&mut note)?;
     let (serving, workers) = machines.split_at(cluster.control_plane.len());
-    let [pods, services] = cluster.ranges(machines.first().ok_or("give a host")?.address.addr())?;
-    let files = cluster.files(&machines, [pods, services])?;
+    let [pods, services] = cluster.ranges(
+        machines.first().ok_or("give a host")?.address.addr(),
+        &mut note,
+    )?;
+    let files = cluster.files(&machines, [pods, services], &mut note)?;
     let (name, namespace) = (scalar(cluster.name), scalar(cluster.namespace));
     let head = |kind: &str, name: &str| {
         format!(
@@ -79,6 +82,7 @@ pub(super) fn manifest(
     writeln!(
         text,
         "  # These cannot change later. They must not overlap any network that pods have to reach.\n  \
+         # If you change one now, change it wherever it stands in this file.\n  \
          network:\n    podCIDRs: [{}]\n    serviceCIDRs: [{}]",
         scalar(pods),
         scalar(services)
@@ -195,7 +199,11 @@ impl<'a> Cluster<'a> {
         Ok(machines)
     }
 
-    fn ranges(&self, first: IpAddr) -> Result<[&'static str; 2], String> {
+    fn ranges(
+        &self,
+        first: IpAddr,
+        note: &mut impl FnMut(&str, &str),
+    ) -> Result<[&'static str; 2], String> {
         let is_free = |text: &&str, with_routes: bool| {
             let routes = self
                 .servers()
@@ -216,7 +224,13 @@ impl<'a> Cluster<'a> {
                 .find(|pair| pair.iter().all(|range| is_free(range, with_routes)))
         };
         let tried = RANGES.as_flattened().join(", ");
-        free(true).or_else(|| free(false)).ok_or_else(|| {
+        let despite_routes = || {
+            free(false).inspect(|[pods, services]| {
+                let text = format!("warning: its servers have routes into {pods} or {services}; if pods need those, change the ranges");
+                note(self.name, &text);
+            })
+        };
+        free(true).or_else(despite_routes).ok_or_else(|| {
             format!("the machines have networks in each of {tried}; write the manifest by hand")
         })
     }
@@ -252,13 +266,21 @@ impl<'a> Cluster<'a> {
     }
 
     /// Those of the proxy and the mirrors.
-    fn files(&self, machines: &[Machine<'_>], ranges: [&str; 2]) -> Result<Vec<File>, String> {
+    fn files(
+        &self,
+        machines: &[Machine<'_>],
+        ranges: [&str; 2],
+        note: &mut impl FnMut(&str, &str),
+    ) -> Result<Vec<File>, String> {
         let mut exempt: Vec<String> = machines
             .iter()
             .map(|machine| machine.address.trunc().to_string())
             .collect();
         exempt.extend(self.virtual_ip.map(|address| address.to_string()));
         exempt.extend(self.endpoint.into_iter().chain(ranges).map(str::to_owned));
+        for server in self.servers() {
+            exempt.extend(routes::of_server(server, self.proxy, self.mirrors, note));
+        }
         exempt.sort();
         exempt.dedup();
         let proxy = self

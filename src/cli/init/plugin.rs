@@ -13,7 +13,7 @@ use serde_json::json;
 
 use crate::bounds::Bound;
 use crate::ops::apply::NOTED_BYTES;
-use crate::ops::input;
+use crate::ops::{input, warnings};
 use crate::yaml::to_block_yaml;
 
 pub(super) enum Plugin {
@@ -35,8 +35,8 @@ pub(super) struct Addon {
 }
 
 impl Plugin {
-    /// Reads the value of `--cni`.
-    pub(super) fn read(given: &Path) -> Result<Self, String> {
+    /// Reads the value of `--cni`. `note` gets how the addon differs from the file.
+    pub(super) fn read(given: &Path, note: impl Fn(&str)) -> Result<Self, String> {
         match given.to_str() {
             Some("flannel") => return Ok(Self::Flannel),
             Some("none") => return Ok(Self::None),
@@ -45,12 +45,29 @@ impl Plugin {
         let name = input::name(given);
         let bytes = input::read(given, Bound::ManifestBytes);
         let bytes = bytes.map_err(|error| format!("--cni {name} cannot be read: {error}; give flannel, none, or a file with the plugin's manifest"))?;
-        let text = input::text(bytes)
+        let mut text = input::text(bytes)
             .ok_or_else(|| format!("--cni {name} is not text; give what kubectl apply takes"))?;
-        let objects =
-            addon::objects(text.as_bytes()).map_err(|error| format!("--cni {name} {error}"))?;
+        let (objects, hooks) = addon::objects_and_hooks(text.as_bytes())
+            .map_err(|error| format!("--cni {name} {error}"))?;
+        for hook in &hooks {
+            note(&warnings::hook(hook));
+        }
+        for namespace in warnings::lacking_namespaces(&objects) {
+            note(&format!(
+                "gets Namespace {namespace}, which its objects need"
+            ));
+            let object =
+                json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}});
+            text.extend([
+                "\n---\n",
+                &to_block_yaml(&object).map_err(|error| error.to_string())?,
+            ]);
+        }
         Ok(Self::File {
-            has_secrets: objects.iter().any(|object| object.kind == "Secret"),
+            has_secrets: objects
+                .iter()
+                .chain(&hooks)
+                .any(|object| object.kind == "Secret"),
             text,
         })
     }

@@ -4,6 +4,7 @@ use std::str::FromStr;
 
 use http::Uri;
 
+use super::server::Server;
 use crate::domain::show;
 use crate::machine::proxy;
 
@@ -28,6 +29,57 @@ fn is_url(text: &str) -> bool {
         })
 }
 
+/// What Seedbed always reaches without a proxy.
+const LOCAL: [&str; 5] = ["localhost", "127.0.0.1", "::1", ".svc", ".cluster.local"];
+
+/// What a server reaches without its proxy, if the cluster has one. `note` gets the settings that have no effect on it.
+pub(super) fn of_server(
+    server: &Server<'_>,
+    proxy: Option<&str>,
+    mirrors: &[Mirror],
+    note: &mut impl FnMut(&str, &str),
+) -> Vec<String> {
+    let Server { destination, facts } = server;
+    let mut warn = |text: &str| note(destination, &format!("warning: {text}"));
+    let bare = |url: &str| {
+        url.trim_start_matches("http://")
+            .trim_end_matches('/')
+            .to_owned()
+    };
+    let mut own = facts.all("proxy").filter(|url| !url.is_empty());
+    // Not quoted: it may have a password.
+    if own.any(|url| Some(bare(url)) != proxy.map(bare)) {
+        warn(match proxy {
+            Some(_) => {
+                "its /etc/environment has another proxy than the manifest; if it needs that one, give it as --proxy"
+            }
+            None => {
+                "its /etc/environment has a proxy, which the manifest lacks; if it needs that, give it as --proxy"
+            }
+        });
+    }
+    let has_other_runtime = facts
+        .one("socket")
+        .is_some_and(|it| !it.contains("containerd"));
+    if has_other_runtime && (proxy.is_some() || !mirrors.is_empty()) {
+        warn(
+            "only containerd pulls images through the proxy and the mirrors; set them in its own container runtime",
+        );
+    }
+    let lists = facts.all("no-proxy").filter(|_| proxy.is_some());
+    let mut exempt = Vec::from_iter(lists.flat_map(|list| list.split([',', ' '])));
+    exempt.retain(|entry| !entry.is_empty() && !LOCAL.contains(entry));
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".-_:/[]".contains(&byte);
+    let is_unfit = |entry: &mut &str| !entry.trim_start_matches("*.").bytes().all(is_plain);
+    for entry in exempt.extract_if(.., is_unfit) {
+        warn(&format!(
+            "{} of its no_proxy is left out; write a name, a domain or a range into NO_PROXY in the manifest",
+            show(entry)
+        ));
+    }
+    exempt.into_iter().map(str::to_owned).collect()
+}
+
 /// The file for a proxy at `url`, which may have a password, so no error shows it. Machines reach all that is `exempt` directly.
 pub(super) fn proxy(url: &str, exempt: &[String]) -> Result<File, String> {
     // curl and Go take one without a scheme.
@@ -41,13 +93,7 @@ pub(super) fn proxy(url: &str, exempt: &[String]) -> Result<File, String> {
     }
     Ok((
         proxy::PATH.to_owned(),
-        proxy::drop_in(
-            &url,
-            &format!(
-                "localhost,127.0.0.1,::1,.svc,.cluster.local,{}",
-                exempt.join(",")
-            ),
-        ),
+        proxy::drop_in(&url, &format!("{},{}", LOCAL.join(","), exempt.join(","))),
     ))
 }
 

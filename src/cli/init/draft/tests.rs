@@ -162,6 +162,36 @@ fn a_proxy_and_mirrors_reach_servers_and_workers() {
 }
 
 #[test]
+fn the_proxy_settings_of_every_server_are_taken_or_named() {
+    let mut facts = behind_nat();
+    facts[0] += "\n@proxy http://proxy:3128/\n@no-proxy localhost, .corp.example";
+    facts[3] += "\n@no-proxy *.lab.example,10.*";
+    let (written, notes) = drafted(&facts, |usual, draft| {
+        draft(Cluster {
+            proxy: Some("proxy:3128"),
+            ..usual
+        })
+    })
+    .unwrap();
+    let file = json!(written.node_pools[0].spec)["machineConfig"]["files"][0].to_string();
+    assert!(
+        file.contains(".cluster.local,*.lab.example,.corp.example,172."),
+        "{file}"
+    );
+    assert!(
+        notes.contains("\"10.*\" of its no_proxy") && !notes.contains("--proxy"),
+        "{notes}"
+    );
+    facts[0] = behind_nat()[0].clone();
+    facts[2] += "\n@proxy http://me:secret@proxy:3128";
+    let (_, notes) = drafted(&facts, |usual, draft| draft(usual)).unwrap();
+    assert!(
+        notes.contains("give it as --proxy") && !notes.contains("secret"),
+        "{notes}"
+    );
+}
+
+#[test]
 fn another_plugin_arrives_whole_whatever_its_size() {
     for (lines, has_secrets) in [(1, false), (1, true), (30_000, false), (30_000, true)] {
         let text = format!(

@@ -1,0 +1,151 @@
+//! What a user gives to `init` and `up` is used, named or refused.
+
+use crate::user::{SERVERS, UP, User, with_user};
+
+const CHART: &str = "\
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: manager, namespace: mesh}
+---
+apiVersion: batch/v1
+kind: Job
+metadata: {name: uninstall, namespace: mesh, annotations: {helm.sh/hook: pre-delete}}
+";
+
+/// Whether `up --check` passes after an edit, which is then undone, and what it says.
+async fn checked(user: &mut User, from: &str, to: &str) -> (bool, String) {
+    let (before, known) = (user.edit(from, to), user.said().len());
+    let passes = user.runs(&format!("{UP} --check")).await.is_ok();
+    user.save(&before);
+    (passes, user.said().split_off(known))
+}
+
+/// An entry at the start of `spec.addons`.
+fn addon(content: &str) -> String {
+    format!("  addons:\n  - {{name: more, content: {content:?}}}\n")
+}
+
+#[test]
+fn up_refuses_what_cannot_work() {
+    with_user(async |user| {
+        user.init().await;
+        let dns = addon(
+            "{apiVersion: v1, kind: ConfigMap, metadata: {name: coredns, namespace: kube-system}}",
+        );
+        let typo = format!("recipients:\n    - age1{}\n", "q".repeat(58));
+        for (from, to, expected) in [
+            (
+                "  addons:",
+                "  kubelet: {}\n  addons:",
+                "\"kubelet\" stands twice",
+            ),
+            (
+                "podCIDRs: [10.244.",
+                "podCIDRs: [10.42.",
+                "Flannel's network is 10.244.0.0/16",
+            ),
+            (
+                "key: flannel.yaml",
+                "key: flannel.yml",
+                "needs key \"flannel.yml\"",
+            ),
+            ("  addons:\n", &dns, "coredns is made by Seedbed"),
+            (
+                "recipients:\n",
+                &typo,
+                "spec.backup.recipients[0] is no public key",
+            ),
+        ] {
+            let (passes, said) = checked(user, from, to).await;
+            assert!(!passes && said.contains(expected), "{to}: {said}");
+        }
+        assert_eq!(user.servers.deliveries(), [0; 4]);
+    });
+}
+
+#[test]
+fn up_names_what_it_skips() {
+    with_user(async |user| {
+        user.init().await;
+        let (passes, said) = checked(
+            user,
+            "  addons:",
+            "  encryption: {enabled: true}\n  addons:",
+        )
+        .await;
+        assert!(passes && !said.contains("warning"), "{said}");
+        let start = "# The network plugin.\n";
+        let before = |document: &str| format!("{document}\n---\n");
+        for (from, to, expected) in [
+            (
+                start,
+                before("{apiVersion: a.example/v1, kind: Class, metadata: {name: a}}"),
+                "Class a is skipped; put it into spec.addons",
+            ),
+            (
+                start,
+                before("{apiVersion: v1, kind: Secret, metadata: {name: a}, sops: {}}"),
+                "Secret a is skipped; SOPS",
+            ),
+            (
+                start,
+                before("{apiVersion: v1, kind: Secret, metadata: {name: a}, stringdata: {}}"),
+                "\"stringdata\" is skipped",
+            ),
+            (
+                start,
+                before("{apiVersion: v1, kind: ConfigMap, metadata: {name: prod-network}}"),
+                "prod-network stands twice",
+            ),
+            (
+                "prod-network\n  namespace: clusters",
+                "prod-network\n  namespace: a".to_owned(),
+                "which the files lack",
+            ),
+            (
+                "  annotations:",
+                "  lables: {}\n  annotations:".to_owned(),
+                "\"metadata.lables\" is skipped",
+            ),
+            (
+                "  kubelet:\n",
+                "  kubelet:\n    config: {maxpods: 9}\n".to_owned(),
+                "write maxPods instead",
+            ),
+            (
+                "  addons:\n",
+                addon(CHART),
+                "Job mesh/uninstall is left out",
+            ),
+            ("  addons:\n", addon(CHART), "none creates namespace mesh"),
+            (
+                "    machines: {}",
+                "    volume: {}".to_owned(),
+                "backups are going to fail",
+            ),
+        ] {
+            let (passes, said) = checked(user, from, &to).await;
+            assert!(passes && said.contains(expected), "{to}: {said}");
+        }
+    });
+}
+
+#[test]
+fn init_completes_a_chart_and_repeats_no_wrong_recipient() {
+    with_user(async |user| {
+        user.save(CHART);
+        let manifest = user
+            .succeeds(&format!("init {SERVERS} --cni FILE --recipient KEY"))
+            .await;
+        assert!(manifest.contains("kind: Namespace"), "{manifest}");
+        assert!(user.said().contains("Job mesh/uninstall is left out"));
+        let wrong = user
+            .runs(&format!("init {SERVERS} --recipient AGE-SECRET-KEY-1X"))
+            .await;
+        let error = wrong.unwrap_err();
+        assert!(
+            error.contains("age-keygen") && !error.contains("SECRET"),
+            "{error}"
+        );
+    });
+}
