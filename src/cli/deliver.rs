@@ -69,6 +69,9 @@ pub(super) async fn deliver(context: &Context, args: Deliver) -> Result<(), Box<
         )
         .into());
     }
+    if args.options.binary.is_some() && targets.iter().all(|it| it.own_image().is_none()) {
+        context.say("warning", "--binary has no effect, because no agent of these machines runs from an image that is made of one");
+    }
     for Target { host, .. } in &targets {
         context.say(&host.name, &format!("ssh {}", host.destination));
     }

@@ -56,7 +56,15 @@ pub(super) async fn reset(context: &Context, args: Reset) -> Result<(), Box<dyn 
         None => (None, &args.name),
     };
     let (inventory, seed) = match args.file.zip(object) {
-        Some((file, name)) => (of_manifest(file, name)?, None),
+        Some((file, name)) => {
+            if args.namespace.is_some()
+                || context.kubeconfig.is_some()
+                || context.kube_context.is_some()
+            {
+                context.say("warning", "--force asks no seed, so --namespace, --kubeconfig and --context have no effect");
+            }
+            (of_manifest(file, name)?, None)
+        }
         None => {
             let (client, namespace, name) =
                 seed::choose(context, object, args.namespace.as_deref()).await?;

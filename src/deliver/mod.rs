@@ -127,7 +127,7 @@ impl Target {
     }
 
     /// The image that no registry has, if its agent runs from one.
-    fn own_image(&self) -> Option<&str> {
+    pub(crate) fn own_image(&self) -> Option<&str> {
         let image = self.needs.agent_image.as_deref();
         image.filter(|image| image.starts_with(REPOSITORY))
     }
