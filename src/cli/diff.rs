@@ -1,12 +1,8 @@
 //! `seedbed diff`: what a changed manifest changes, file by file on machines and object by object in the new cluster.
 //!
-//! Both sides are rendered by the operator's functions, with stand-ins for certificates and keys
-//! (`stand_ins`). So new keys cause no differences, and there is no key to show. `seed` reads the
-//! old side from the seed, `text` compares two texts, and `report` describes what differs where.
+//! `ops::compare` renders both sides, `text` compares two texts, and `report` describes what differs where.
 
 mod report;
-pub(super) mod seed;
-mod stand_ins;
 mod text;
 
 use std::collections::BTreeMap;
@@ -17,11 +13,10 @@ use std::process::ExitCode;
 
 use clap::Args;
 
-use super::machines::{self, Rendered};
+use super::machines::Rendered;
 use super::manifest::{self, Manifest, title};
-use super::objects;
 use crate::context::Context;
-use stand_ins::{Secrets, StandIns};
+use crate::ops::compare::{SideError, sides, stored};
 
 /// Show what a changed manifest changes on machines and in the new cluster.
 ///
@@ -55,14 +50,6 @@ pub(super) struct Diff {
     namespace: Option<String>,
 }
 
-#[derive(Debug, thiserror::Error)]
-#[error("{side}")]
-pub(super) struct SideError {
-    side: &'static str,
-    #[source]
-    source: Box<dyn Error>,
-}
-
 /// Prints the differences; the exit code says whether there are any.
 pub(super) async fn diff(
     context: &Context,
@@ -71,7 +58,11 @@ pub(super) async fn diff(
 ) -> Result<ExitCode, Box<dyn Error>> {
     let mut new = manifest::read(&args.manifests.files)?;
     let old = if args.old.is_empty() {
-        seed::read(context, &mut new, args.namespace).await?
+        let client = stored::reach(context, &mut new, args.namespace).await?;
+        let mut old = stored::read(&client, &mut new).await?;
+        old.default_agent_images();
+        new.default_agent_images();
+        old
     } else {
         manifest::read(&args.old)?
     };
@@ -87,20 +78,6 @@ fn compare(old: &Manifest, new: &Manifest) -> Result<String, SideError> {
     let mut leaving = surplus(new, &after);
     leaving.retain(|object, count| known.get(object) != Some(count));
     Ok(report::report(&before, &after, &leaving))
-}
-
-/// Renders what machines get from each of the two manifests.
-pub(super) fn sides(old: &Manifest, new: &Manifest) -> Result<[Vec<Rendered>; 2], SideError> {
-    let secrets = Secrets::of([old, new]);
-    let side =
-        |side, manifest| rendered(manifest, &secrets).map_err(|source| SideError { side, source });
-    Ok([side("the old objects", old)?, side("the new objects", new)?])
-}
-
-fn rendered(manifest: &Manifest, secrets: &Secrets) -> Result<Vec<Rendered>, Box<dyn Error>> {
-    let mut objects = objects::resolve(manifest)?;
-    secrets.mask(&mut objects);
-    machines::render(&objects, |_| Ok::<_, std::fmt::Error>(StandIns), None)
 }
 
 /// How many more machines with an etcd member each object has than its spec asks for. Which ones

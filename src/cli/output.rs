@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::error::Error;
-use std::fmt::{self, Write as _};
+use std::fmt::Write as _;
 use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -10,14 +10,13 @@ use std::time::Duration;
 use clap::builder::styling::{AnsiColor, Style};
 use clap::{Args, ValueEnum};
 use console::measure_text_width;
-use kube::{Resource, ResourceExt};
-use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 use terminal_size::{Height, Width, terminal_size_of};
 
 use super::wrap::{for_stdout, plain_for_stdout};
 use super::{printable, told};
 use crate::domain::is_invisible;
+pub(super) use crate::report::Title;
 pub(super) use crate::report::Tone;
 use crate::runtime::clock::Clock;
 use crate::yaml::to_yaml;
@@ -39,36 +38,6 @@ impl Tone {
             Self::Progressing => AnsiColor::Cyan.on_default(),
             Self::Healthy => AnsiColor::Green.on_default(),
         }
-    }
-}
-
-/// Which object something is about.
-#[derive(Debug, Serialize)]
-pub(super) struct Title {
-    pub kind: String,
-    pub namespace: String,
-    pub name: String,
-}
-
-impl Title {
-    pub(super) fn of<K: Resource<DynamicType = ()>>(object: &K) -> Self {
-        Self {
-            kind: K::kind(&()).into_owned(),
-            namespace: object.namespace().unwrap_or_default(),
-            name: object.name_any(),
-        }
-    }
-
-    /// Adds itself to a JSON object.
-    pub(super) fn with(&self, mut data: Value) -> Value {
-        json_patch::merge(&mut data, &json!(self));
-        data
-    }
-}
-
-impl fmt::Display for Title {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}/{}", self.kind, self.namespace, self.name)
     }
 }
 
@@ -278,6 +247,8 @@ fn escaped(json: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]

@@ -1,14 +1,4 @@
-//! `seedbed plan`: which machines of a control plane, an etcd cluster or a node pool change and in
-//! which order, what clients notice, and what the rollout waits for. Also for a manifest that is
-//! not applied yet. Everything but reading objects is pure.
-
-mod applied;
-mod noticed;
-mod pool;
-mod prediction;
-mod serving;
-mod spec;
-mod text;
+//! `seedbed plan`: what a manifest would change, and how far the rollout of a change is.
 
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -18,21 +8,15 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::Args;
-use kube::ResourceExt;
 use serde_json::{Value, json};
 
-use self::applied::applied;
-use self::serving::resolved;
-use self::text::{NO_WAY_BACK, exit_code, text};
-pub(super) use self::text::{Progress, Rollout, View};
-use super::manifest::title;
-use super::output::{Answer, Output, Text, Tone};
+use super::manifest;
+use super::output::{Answer, Output, Text, Title, Tone};
 use super::seed::{self, Owner};
-use super::{diff, manifest};
 use crate::context::Context;
 use crate::crd::{MachineConfig, NodePool};
-use crate::domain::show;
-use crate::objects::kept::Keyed;
+use crate::ops::compare::stored;
+use crate::ops::plan::{NO_WAY_BACK, View, exit_code, predict, resolved, text};
 use crate::resolve::control_plane::Resolved;
 use crate::resolve::fields::newer_programs;
 use crate::versions::{KUBELETS_BEHIND, images};
@@ -137,31 +121,16 @@ async fn of_manifest(context: &Context, args: &Plan) -> Result<Answer, Box<dyn E
     let mut new = manifest::read(&args.files)?;
     // Reading the seed adds the objects that these need.
     let given = new.names();
-    let old = diff::seed::read(context, &mut new, args.namespace.clone()).await?;
-    let (name, now) = (&args.name, context.clock.now());
-    let (mut views, mut later) = (Vec::new(), String::new());
-    let is_meant =
-        |own: String, by_default: bool| name.as_ref().map_or(by_default, |name| *name == own);
+    let client = stored::reach(context, &mut new, args.namespace.clone()).await?;
+    let mut old = stored::read(&client, &mut new).await?;
+    old.default_agent_images();
+    new.default_agent_images();
+    let name = &args.name;
+    let views = predict([&old, &new], &given, name.as_deref(), context.clock.now())?;
+    let mut later = String::new();
     for object in &new.control_planes {
-        if is_meant(object.name_any(), given.contains(&title(object))) {
-            check_immutable(object, &old.control_planes)?;
-            views.push(serving::control_plane(object, &old, &new, now)?);
+        if views.iter().any(|view| view.title == Title::of(object)) {
             later += &releases(&resolved(object, &new)?);
-        }
-    }
-    // A name means the ControlPlane first.
-    if name.is_none() || views.is_empty() {
-        for object in &new.etcd_clusters {
-            if is_meant(object.name_any(), given.contains(&title(object))) {
-                check_immutable(object, &old.etcd_clusters)?;
-                views.push(serving::etcd_cluster(object, &old, &new, now)?);
-            }
-        }
-    }
-    for object in &new.node_pools {
-        // A pool changes with its ControlPlane.
-        if is_meant(object.name_any(), true) {
-            views.push(applied(object, &old, &new, now)?);
         }
     }
     let Some(mut answer) = answer(&views) else {
@@ -181,20 +150,6 @@ async fn of_manifest(context: &Context, args: &Plan) -> Result<Answer, Box<dyn E
     ));
     answer.data["upgrade"] = json!(later.trim_end());
     Ok(answer)
-}
-
-/// A change that the API server refuses has no plan.
-fn check_immutable<K: Keyed>(new: &K, stored: &[K]) -> Result<(), String> {
-    let old = stored.iter().find(|old| old.name_any() == new.name_any());
-    let before = old.map(Keyed::immutable).unwrap_or_default();
-    let changed = new.immutable().into_iter().find_map(|(path, value)| {
-        let had = before.get(&path).filter(|had| **had != value)?;
-        let (value, had) = (show(&value), show(had));
-        Some(format!(
-            "spec.{path} is {value}, but cannot change once the object exists; keep {had}"
-        ))
-    });
-    changed.map_or(Ok(()), Err)
 }
 
 /// The releases of an upgrade, which kubelets each one allows, and the images and kubelets that
@@ -236,18 +191,6 @@ mod tests {
     use crate::crd::ControlPlane;
     use crate::minimal;
     use crate::resolve::control_plane::{Inputs, resolve};
-
-    #[test]
-    fn a_change_that_the_api_server_refuses_has_no_plan() {
-        let with = |range: &str| -> ControlPlane {
-            minimal::three_machines(json!({"spec": {"network": {"serviceCIDRs": [range]}}}))
-        };
-        let stored = [minimal::three_machines(json!({}))];
-        assert_eq!(check_immutable(&with("10.96.0.0/12"), &stored), Ok(()));
-        assert_eq!(check_immutable(&with("10.112.0.0/12"), &[]), Ok(()));
-        let why = check_immutable(&with("10.112.0.0/12"), &stored).unwrap_err();
-        assert!(why.starts_with("spec.network.serviceCIDRs is "), "{why}");
-    }
 
     #[test]
     fn an_upgrade_is_told_with_its_releases_and_images() {

@@ -9,6 +9,7 @@ pub mod diagnosis;
 pub mod etcd_cluster;
 pub mod node_pool;
 pub mod probes;
+mod title;
 pub mod view;
 
 use jiff::Timestamp;
@@ -16,6 +17,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Resource, ResourceExt};
 use serde::Serialize;
 
+pub(crate) use self::title::Title;
 use crate::conditions::{
     ETCD_HEALTHY, PAUSED, READY, RECONCILING, Reason, STALLED, is_stalled_outside_rollout, is_true,
     true_reason,

@@ -3,7 +3,7 @@
 use maud::{DOCTYPE, Markup, html};
 
 use crate::cli::output::{Title, Tone};
-use crate::cli::plan::Progress;
+use crate::ops::plan::Progress;
 pub(super) use crate::report::diagnosis::capitalized;
 
 /// Which seed, and which part of it, the pages show.

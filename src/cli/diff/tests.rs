@@ -2,9 +2,9 @@
 
 use serde_json::{Value, json};
 
-use super::seed::{complete, keep_what_depends};
 use super::*;
 use crate::minimal;
+use crate::ops::compare::stored::{complete, keep_what_depends};
 
 fn machines() -> Value {
     let machine = |n: u8| json!({"name": format!("cp-{n}"), "address": format!("198.18.0.1{n}")});

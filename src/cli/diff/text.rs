@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use similar::{ChangeTag, TextDiff};
 
-use super::stand_ins::{MASK, embedded};
 use crate::cli::printable;
 use crate::domain::sha256_hex;
+use crate::ops::compare::stand_ins::{MASK, embedded};
 
 /// Context lines around a change.
 const CONTEXT: usize = 3;

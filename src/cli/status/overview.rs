@@ -5,10 +5,10 @@ use kube::ResourceExt;
 use serde::Serialize;
 
 use crate::cli::output::{Title, Tone};
-use crate::cli::plan::{self, Rollout};
 use crate::crd::{ComponentStatus, NodePool};
 use crate::ops::observe::{Fleet, Observed};
 use crate::ops::operator::RELEASE;
+use crate::ops::plan::{self, Rollout};
 use crate::report::control_plane::Report;
 use crate::report::probes::Operator;
 use crate::report::view::Backups;

@@ -19,7 +19,7 @@ use crate::pki::{
 };
 
 /// Starts masked content. The rest of the line only serves to tell whether it has changed.
-pub(super) const MASK: char = '\u{1}';
+pub(crate) const MASK: char = '\u{1}';
 
 /// Start of a certificate's stand-in.
 const CERTIFICATE: &str = "certificate of ";
@@ -97,7 +97,7 @@ fn masked(content: impl AsRef<[u8]>) -> String {
 }
 
 /// Decodes the stand-in in a line of a kubeconfig, where it is base64; `None` if there is none.
-pub(super) fn embedded(line: &str) -> Option<String> {
+pub(crate) fn embedded(line: &str) -> Option<String> {
     let (key, value) = line.split_once("-data: ")?;
     let text = String::from_utf8(STANDARD.decode(value.trim_end()).ok()?).ok()?;
     let is_ours = text.starts_with(MASK) || text.starts_with(CERTIFICATE);

@@ -13,13 +13,13 @@ use kube::ResourceExt;
 use super::noticed::{Served, noticed};
 use super::prediction::{Prediction, Sides, once_installed, reboots, with_reports};
 use super::text::{Machines, View, phase_in_words};
-use crate::cli::output::Title;
-use crate::cli::{diff, objects};
 use crate::controllers::control_plane::plan::upgrade;
 use crate::controllers::etcd_cluster::plan::rollout as etcd_rollout;
 use crate::crd::{ControlPlane, EtcdCluster, MachineStatus, RolloutPhase, RolloutStatus};
 use crate::domain::Machine;
 use crate::ops::manifest::Manifest;
+use crate::ops::{compare, objects};
+use crate::report::Title;
 use crate::report::view::next_kubelet;
 use crate::resolve::control_plane::{Inputs, Resolved, references, resolve};
 use crate::rollout::group::{
@@ -56,7 +56,7 @@ struct Stage {
 ///
 /// # Errors
 /// Everything that is wrong with it.
-pub(super) fn resolved(object: &ControlPlane, manifest: &Manifest) -> Result<Resolved, String> {
+pub(crate) fn resolved(object: &ControlPlane, manifest: &Manifest) -> Result<Resolved, String> {
     let inputs = Inputs {
         contents: manifest.contents(references(&object.spec)),
     };
@@ -100,7 +100,7 @@ pub(super) fn control_plane(
         let resolved = resolved(staged.ok_or("the ControlPlane is missing")?, &after)?;
         let (spec, rollout) = (&resolved.control_plane, &resolved.rollout);
         let sides = Sides {
-            rendered: &diff::sides(&before, &after)?,
+            rendered: &compare::sides(&before, &after)?,
             object: ("ControlPlane", name.as_str()),
             certificates_dir: &spec.certificates_dir,
             rollout,
@@ -166,7 +166,7 @@ pub(super) fn etcd_cluster(
     let known = known.filter(|_| object.spec.reports_revisions());
     let rows: Vec<MachineStatus> = known.flat_map(|status| status.machines.clone()).collect();
     let sides = Sides {
-        rendered: &diff::sides(&old, &new)?,
+        rendered: &compare::sides(&old, &new)?,
         object: ("EtcdCluster", name.as_str()),
         certificates_dir: &cluster.certificates_dir,
         rollout: &cluster.rollout,

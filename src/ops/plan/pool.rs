@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use super::noticed::{Served, noticed};
 use super::text::{ON_BOOT, Progress, Status, View, phase_in_words, with_versions};
-use crate::cli::output::Title;
 use crate::conditions::{UP_TO_DATE, is_true};
 use crate::crd::{
     NOT_OBSERVED, NodePool, NodePoolStatus, RolloutClass, RolloutPhase, WorkerPlan,
     WorkerRolloutStatus, WorkerStatus,
 };
+use crate::report::Title;
 use crate::rollout::workers::progress;
 
 impl From<&NodePool> for View {
@@ -119,8 +119,8 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::cli::plan::text::{exit_code, text};
     use crate::minimal;
+    use crate::ops::plan::text::{exit_code, text};
 
     const MINOR: [&str; 3] = [
         "drain",

@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::cli::plan::text::{exit_code, text};
 use crate::minimal;
+use crate::ops::plan::text::{exit_code, text};
 
 /// An object with agents that answer on these machines.
 fn in_place(machines: &[&str], kubelet: &str) -> Value {

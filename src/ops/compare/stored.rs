@@ -1,5 +1,4 @@
-//! Reads the old side of a diff from the seed: the objects of the manifest as they are there, and
-//! what depends on them. `seedbed plan` gets their status from here.
+//! Reads the old side of a change from the seed: the objects of the manifest as they are there, and what depends on them.
 //!
 //! Reads with the user's own permissions: the objects of Seedbed's kinds in one namespace, and the
 //! Secrets and ConfigMaps that they refer to, but no Secret that Seedbed has created.
@@ -11,17 +10,17 @@ use kube::api::ListParams;
 use kube::{Api, Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 
-use crate::cli::reason;
-use crate::cli::seed::{ConnectError, connect};
 use crate::context::Context;
 use crate::crd::{ControlPlane, EtcdCluster, NodePool};
 use crate::kube_ext::guarded::Guarded;
 use crate::kube_ext::read::{Foreign, get_opt};
+use crate::ops::connect::{ConnectError, connect};
 use crate::ops::manifest::{Manifest, title};
+use crate::ops::reason;
 use crate::resolve::fields::ContentKind;
 
 #[derive(Debug, thiserror::Error)]
-pub(in crate::cli) enum SeedError {
+pub(crate) enum SeedError {
     #[error("{0} (`seedbed diff --old` needs no cluster)")]
     Connect(#[from] ConnectError),
     #[error("the objects are of namespace {given:?}, not {wanted:?}; leave --namespace out")]
@@ -30,12 +29,12 @@ pub(in crate::cli) enum SeedError {
     Read { what: String, why: String },
 }
 
-/// Reads the objects of `new` that exist, and adds to `new` what it leaves as it is.
-pub(in crate::cli) async fn read(
+/// Connects to the seed of the user's kubeconfig, and gives the objects of `new` their namespace there.
+pub(crate) async fn reach(
     context: &Context,
     new: &mut Manifest,
     namespace: Option<String>,
-) -> Result<Manifest, SeedError> {
+) -> Result<Client, SeedError> {
     let namespace = match (new.namespace(), namespace) {
         (Some(given), Some(wanted)) if given != wanted => {
             return Err(SeedError::Namespace { given, wanted });
@@ -44,7 +43,15 @@ pub(in crate::cli) async fn read(
     };
     let (client, namespace) = connect(context, namespace).await?;
     new.set_namespace(&namespace);
-    let seed = Seed { client, namespace };
+    Ok(client)
+}
+
+/// Reads the objects of `new` that exist, and adds to `new` what it leaves as it is.
+pub(crate) async fn read(client: &Client, new: &mut Manifest) -> Result<Manifest, SeedError> {
+    let seed = Seed {
+        client: client.clone(),
+        namespace: new.namespace().unwrap_or_default(),
+    };
     let wanted = new.names();
     let mut old = Manifest {
         control_planes: seed.list(&wanted).await?,
@@ -52,7 +59,6 @@ pub(in crate::cli) async fn read(
         node_pools: seed.list(&wanted).await?,
         ..Manifest::default()
     };
-    old.default_agent_images();
     keep_what_depends(&mut old, new);
     complete(new, &old);
     seed.contents(&mut old, new).await?;
@@ -144,7 +150,7 @@ impl Seed {
 }
 
 /// Drops old objects that the new ones neither change nor need.
-pub(super) fn keep_what_depends(old: &mut Manifest, new: &Manifest) {
+pub(crate) fn keep_what_depends(old: &mut Manifest, new: &Manifest) {
     let names = new.names();
     let given = |title: &String| names.contains(title);
     let pools = new.node_pools.iter();
@@ -170,7 +176,7 @@ pub(super) fn keep_what_depends(old: &mut Manifest, new: &Manifest) {
 }
 
 /// Adds to `new` what applying it would leave as it is: UID and status of its objects, and all other objects.
-pub(super) fn complete(new: &mut Manifest, old: &Manifest) {
+pub(crate) fn complete(new: &mut Manifest, old: &Manifest) {
     fn adopt<K: Resource + Clone>(new: &mut Vec<K>, old: &[K], take_status: impl Fn(&mut K, &K)) {
         for found in old {
             let name = &found.meta().name;

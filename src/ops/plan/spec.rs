@@ -46,9 +46,9 @@ impl Status {
 mod tests {
     use serde_json::json;
 
-    use crate::cli::plan::text::{View, exit_code, text};
     use crate::crd::ControlPlane;
     use crate::minimal;
+    use crate::ops::plan::text::{View, exit_code, text};
 
     #[test]
     fn a_spec_that_nobody_acts_on_is_not_up_to_date() {

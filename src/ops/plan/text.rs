@@ -6,13 +6,13 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::noticed::{Served, noticed};
-use crate::cli::output::Title;
 use crate::conditions::{UP_TO_DATE, is_true};
 use crate::crd::{
     ControlPlane, EtcdCluster, MachineStatus, NOT_OBSERVED, RolloutPhase, RolloutPlan,
     RolloutStatus, RolloutStep, RolloutStrategy,
 };
 use crate::report::Outcome;
+use crate::report::Title;
 use crate::report::view::is_outdated;
 use crate::versions::etcd_minor;
 
@@ -20,7 +20,7 @@ use crate::versions::etcd_minor;
 pub(super) const ON_BOOT: &str = "machines change when they boot from their Secrets again";
 
 /// What a person has to know before an upgrade to a later minor release begins.
-pub(super) const NO_WAY_BACK: &str = "no way back: for etcd, once a member runs its next minor release; for Kubernetes, once \
+pub(crate) const NO_WAY_BACK: &str = "no way back: for etcd, once a member runs its next minor release; for Kubernetes, once \
                                       all machines run the next one";
 
 const UNSEEN: &str = "not reconciled yet";
@@ -28,7 +28,7 @@ const CURRENT: &str = "up to date";
 
 /// An object with machines, as it is shown.
 pub struct View {
-    pub(super) title: Title,
+    pub(crate) title: Title,
     /// `None` if it was not reconciled yet.
     pub(super) status: Option<Status>,
 }
@@ -110,7 +110,7 @@ impl View {
     }
 
     /// The same as [`text`], for programs.
-    pub(super) fn data(&self) -> Value {
+    pub(crate) fn data(&self) -> Value {
         let Some(status) = &self.status else {
             return self
                 .title

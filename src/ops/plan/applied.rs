@@ -10,11 +10,11 @@ use kube::ResourceExt;
 use super::pool::{headline, machines, notices};
 use super::prediction::{Prediction, Sides, once_installed, reboots, with_reports};
 use super::text::{Status, View};
-use crate::cli::output::Title;
-use crate::cli::{diff, objects};
 use crate::crd::{NodePool, RolloutPhase, RolloutStrategy, WorkerRolloutStatus, WorkerStatus};
 use crate::domain::{self, NodeName, Workers};
 use crate::ops::manifest::Manifest;
+use crate::ops::{compare, objects};
+use crate::report::Title;
 use crate::rollout::PlanStep;
 use crate::rollout::group::{GroupMachine, MachineGroup, NodeState, Role};
 use crate::rollout::workers::next;
@@ -29,7 +29,7 @@ pub(super) fn applied(
     new: &Manifest,
     now: Timestamp,
 ) -> Result<View, Box<dyn Error>> {
-    let rendered = &diff::sides(old, new)?;
+    let rendered = &compare::sides(old, new)?;
     let (name, resolved) = (object.name_any(), objects::resolve(new)?);
     let mut pools = resolved.node_pools.iter();
     let pool = pools.find(|pool| pool.name == name);
@@ -143,8 +143,8 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::cli::plan::text::{exit_code, text};
     use crate::minimal;
+    use crate::ops::plan::text::{exit_code, text};
 
     /// The plan for two workers with this kubelet when the spec of their pool changes, and its exit code.
     fn told(runs: &str, differs: &Value) -> (String, u8) {
