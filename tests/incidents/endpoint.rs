@@ -53,7 +53,13 @@ pub fn hung_virtual_ip(cluster: &Cluster) -> Result<()> {
 }
 
 pub fn deleted_virtual_ip(cluster: &Cluster) -> Result<()> {
+    const ACCEPT: &str =
+        "kubectl -n clusters annotate controlplanes.seedbed.dev prod seedbed.dev/accept-endpoint";
     cluster.run("grep -v 'virtualIP: {}' cluster.yaml | kubectl apply -f -")?;
+    cluster.finds("Stalled", None)?;
+    ensure!(cluster.holders().len() == 1);
+    // The load balancer that was to take the address over never does.
+    cluster.run(&format!("{ACCEPT}=10.0.0.10:6443"))?;
     eventually("the address to go", || {
         (1..=3).try_for_each(|server| {
             cluster
@@ -62,7 +68,8 @@ pub fn deleted_virtual_ip(cluster: &Cluster) -> Result<()> {
         })
     })?;
     operator_keeps_leading(cluster)?;
-    cluster.repairs("EndpointDown", None)
+    cluster.repairs("EndpointDown", None)?;
+    cluster.run(&format!("{ACCEPT}-")).map(drop)
 }
 
 /// To the machines, this is the same as a load balancer that is gone for good.

@@ -68,7 +68,7 @@ fn hold(all: &Endpoints, facts: &Facts<'_>) -> Option<Cause> {
     if facts.accepted == Some(&wanted.to_string()) {
         return None;
     }
-    if let Some(why) = operator(all, facts) {
+    if let Some(why) = all.stranded().or_else(|| operator(all, facts)) {
         return Some(stalled(why));
     }
     match (&facts.unproven, &facts.workers.left_out) {

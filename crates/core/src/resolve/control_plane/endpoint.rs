@@ -3,11 +3,14 @@
 
 use std::net::SocketAddr;
 
+use kube::ResourceExt;
+
 use super::virtual_ip;
 use crate::crd::{self, PublishedEndpoint, PublishedVersions, VirtualIp};
 use crate::domain::{ControlPlane, HostPort, UserFile};
 use crate::machine::binding::{self, Binding};
 use crate::machine::virtual_ip::{FORWARDER, Forwarder, NODE_LOCAL};
+use crate::objects::names::ANNOTATION_ACCEPT_ENDPOINT;
 use crate::resolve::fields::Checker;
 
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
@@ -54,6 +57,12 @@ pub fn retired(endpoint: PublishedEndpoint) -> PublishedEndpoint {
     }
 }
 
+/// Whether a person has vouched for this endpoint.
+fn is_accepted(object: &crd::ControlPlane, endpoint: &PublishedEndpoint) -> bool {
+    let accepted = object.annotations().get(ANNOTATION_ACCEPT_ENDPOINT);
+    accepted == Some(&for_people(endpoint).to_string())
+}
+
 impl Endpoints {
     pub fn of(object: &crd::ControlPlane) -> Self {
         let (given, first) = (object.spec.endpoint.as_ref(), object.spec.machines.first());
@@ -83,8 +92,11 @@ impl Endpoints {
         };
         let (wanted, published) = (&all.wanted, &mut all.published);
         if for_people(wanted) == for_people(published) {
-            // The address stays, so there is no old one to keep while somebody else takes it over.
-            published.virtual_ip.clone_from(&wanted.virtual_ip);
+            // The address stays, so there is no old one to keep while somebody else takes it over. No trial can show that
+            // anybody will, so only a person may end a virtual IP in this way.
+            if wanted.virtual_ip.is_some() || is_accepted(object, wanted) {
+                published.virtual_ip.clone_from(&wanted.virtual_ip);
+            }
         } else if wanted.host == published.host
             && wanted.virtual_ip.is_some()
             && published.virtual_ip.is_some()
@@ -115,6 +127,19 @@ impl Endpoints {
 
     pub fn is_changing(&self) -> bool {
         self.wanted != self.published
+    }
+
+    /// Why the wanted endpoint is held, if it only takes the virtual IP away from the address that clients use.
+    #[doc(hidden)]
+    pub fn stranded(&self) -> Option<String> {
+        let at = for_people(&self.wanted);
+        let loses_address = self.published.virtual_ip.is_some() && self.wanted.virtual_ip.is_none();
+        (loses_address && at == for_people(&self.published)).then(|| {
+            format!(
+                "nothing would answer at {at} without spec.endpoint.virtualIP; put that back, or change spec.endpoint.host too. If a \
+                 load balancer is to take over, set the annotation {ANNOTATION_ACCEPT_ENDPOINT}={at}"
+            )
+        })
     }
 
     /// The previous endpoint, while somebody may still use it.
