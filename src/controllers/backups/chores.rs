@@ -103,6 +103,7 @@ impl Chores {
         let (spec, task) = match chore {
             Chore::Backup(order) => (Some(order.spec.clone()), job.back_up(*order).boxed()),
             Chore::Upkeep { is_new } => (None, job.upkeep(is_new).boxed()),
+            Chore::Purge => (None, job.purge().boxed()),
         };
         let task = AbortOnDropHandle::new(tokio::spawn(task));
         state.running = Some(Running {

@@ -1,7 +1,7 @@
 //! Backups and upkeep of an EtcdCluster: work that takes longer than a reconcile may.
 //!
 //! The cluster's reconcile starts at most one job at a time, so a backup never runs beside a defragmentation, and reports what
-//! the last one has found. `plan` decides; `take` and `upkeep` are the jobs; `turns` shares the operator among tenants; `agents`
+//! the last one has found. `plan` decides; `take`, `upkeep` and `purge` are the jobs; `turns` shares the operator among tenants; `agents`
 //! reaches the store on machines; `room` repairs a full database, and `first_aid` has it do so while no operator can lead.
 //! Nothing here is a record: a new operator reads the store and asks the members again.
 
@@ -9,6 +9,7 @@ mod agents;
 mod chores;
 mod first_aid;
 mod plan;
+mod purge;
 pub(crate) mod room;
 mod take;
 mod turns;
@@ -17,6 +18,7 @@ mod upkeep;
 use std::sync::Arc;
 
 use futures::future::join_all;
+use kube::api::PostParams;
 use kube::{Client, ResourceExt};
 
 pub(crate) use self::agents::member_reports;
@@ -37,6 +39,9 @@ use crate::membership::{MemberView, MemberViews};
 use crate::objects::ledger;
 use crate::runtime::clock::Clock;
 use crate::runtime::lease::Fence;
+
+/// How often an annotation is written again.
+const CONFLICTS: u32 = 5;
 
 /// The ways to the seed and to machines, which outlive the reconcile that starts a job.
 struct Reach {
@@ -147,4 +152,31 @@ pub(crate) async fn before_restore(
     Box::pin(job.take(cluster, &opened, &folders, Cause::Restore))
         .await
         .map(Some)
+}
+
+/// Requests work of a cluster, or answers such a request. The operator's Role allows no patch, and a status may be written
+/// between the read and the write.
+pub(crate) async fn annotate(
+    client: &Client,
+    cluster: &EtcdCluster,
+    key: &str,
+    value: &str,
+) -> kube::Result<()> {
+    let (api, name) = (
+        take::api::<EtcdCluster>(client, cluster),
+        cluster.name_any(),
+    );
+    let mut conflicts = 0;
+    loop {
+        let mut stored = crate::kube_ext::read::get(&api, &name).await?;
+        stored
+            .annotations_mut()
+            .insert(key.to_owned(), value.to_owned());
+        match api.replace(&name, &PostParams::default(), &stored).await {
+            Err(kube::Error::Api(status)) if status.code == 409 && conflicts < CONFLICTS => {
+                conflicts += 1
+            }
+            written => return written.map(drop),
+        }
+    }
 }

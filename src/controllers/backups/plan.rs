@@ -25,7 +25,7 @@ use crate::versions::etcd_minor;
 /// How often the store is read, and members are asked how much of their files they use. Also the longest pause after failures.
 const PERIOD: Duration = Duration::from_secs(300);
 /// Pause after the first failure of a backup, which doubles. Also that between the defragmentations of two members.
-const PAUSE: Duration = Duration::from_secs(10);
+pub const PAUSE: Duration = Duration::from_secs(10);
 /// Pause between attempts to make room in a full database.
 const WHILE_FULL: Duration = Duration::from_secs(60);
 /// Pause after a failed defragmentation, which may have stopped an API server for minutes.
@@ -33,7 +33,7 @@ const AFTER_FAILED_UPKEEP: Duration = Duration::from_secs(3600);
 /// How long a backup may be late: it may wait for its turn, and takes time.
 const GRACE: SignedDuration = SignedDuration::from_mins(30);
 /// A smaller database is not worth stopping a member for.
-const SMALL_BYTES: u64 = 100 << 20;
+pub const SMALL_BYTES: u64 = 100 << 20;
 
 /// What the jobs of this process have found. Times are those of the monotonic clock.
 #[derive(Default)]
@@ -43,6 +43,7 @@ pub struct History {
     failures: u32,
     next_upkeep: Duration,
     next_repair: Duration,
+    next_purge: Duration,
     /// Why a full database is still full.
     pub still_full: Option<String>,
 }
@@ -53,6 +54,8 @@ pub enum Chore {
     Backup(Box<Order>),
     /// Defragment a member, or make room in a full database. `is_new`: that has not been tried yet.
     Upkeep { is_new: bool },
+    /// Compact the history, and defragment every member.
+    Purge,
 }
 
 /// What a backup job goes by.
@@ -75,6 +78,7 @@ pub struct Order {
 pub enum Outcome {
     Backup(Box<(Order, BackupStatus)>),
     Upkeep(Upkeep),
+    Purge { has_failed: bool },
 }
 
 pub enum Upkeep {
@@ -92,6 +96,9 @@ impl History {
                 let (order, row) = *found;
                 self.failures = row.failure.as_ref().map_or(0, |_| self.failures + 1);
                 self.backup = Some((order, row, now));
+            }
+            Outcome::Purge { has_failed } => {
+                self.next_purge = now + if has_failed { PERIOD } else { PAUSE }
             }
             Outcome::Upkeep(upkeep) => {
                 let (upkeep, repair, still_full) = match upkeep {
@@ -158,8 +165,10 @@ pub fn next(
         .any(|(_, answer)| answer.db_size_bytes.unsigned_abs() >= SMALL_BYTES);
     let upkeep =
         (is_calm && is_large && !is_full(views) && now >= history.next_upkeep).then_some(upkeep);
+    let purges = is_calm && now >= history.next_purge && super::purge::requested(cluster).is_some();
     let order = order(cluster, views, history, wall, now);
-    order.map(|order| Chore::Backup(Box::new(order))).or(upkeep)
+    let backup = order.map(|order| Chore::Backup(Box::new(order)));
+    backup.or(purges.then_some(Chore::Purge)).or(upkeep)
 }
 
 fn order(

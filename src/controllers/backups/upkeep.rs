@@ -35,7 +35,7 @@ impl Job {
         })
     }
 
-    async fn tell(&self, reason: EventReason, note: String) {
+    pub(super) async fn tell(&self, reason: EventReason, note: String) {
         self.events
             .publish(&self.cluster, &reason.event(note))
             .await;
@@ -43,7 +43,7 @@ impl Job {
 
     /// The members' answers, if one of them may stop now. Goes by the objects as they are stored: a rollout is on record before
     /// it asks for a member, and gets none while another is unhealthy, as one is during its defragmentation.
-    async fn calm_views(&self) -> Option<MemberViews> {
+    pub(super) async fn calm_views(&self) -> Option<MemberViews> {
         let views = self.views(&self.cluster).await;
         let cluster = self.live().await.ok()?;
         if let Some(name) = owner(&cluster) {
@@ -59,7 +59,7 @@ impl Job {
             .then_some(views)
     }
 
-    async fn space(&self, member: &MemberView) -> Result<Space, EtcdError> {
+    pub(super) async fn space(&self, member: &MemberView) -> Result<Space, EtcdError> {
         self.etcd.space(&endpoint(&member.peer_url)).await
     }
 
@@ -75,7 +75,11 @@ impl Job {
     }
 
     /// Returns whether the cluster was still calm.
-    async fn defragment(&self, member: &MemberView, before: Space) -> Result<bool, EtcdError> {
+    pub(super) async fn defragment(
+        &self,
+        member: &MemberView,
+        before: Space,
+    ) -> Result<bool, EtcdError> {
         if self.calm_views().await.is_none() {
             return Ok(false);
         }

@@ -14,6 +14,7 @@ use super::observe::observe;
 use super::old_disks::with_older_certificate;
 use super::plan::removal;
 use super::plan::rollout::{policy, restarts};
+use super::plan::rotation;
 use super::plan::upgrade::of_running_release;
 use super::progress::Next;
 use super::publish::ControlPlaneSecrets;
@@ -130,6 +131,9 @@ pub async fn roll_out(
         if let Err(why) = done.map_err(|left| left.why) {
             tracing::warn!(machine = machine.as_str(), why, "cannot bring a Node back");
         }
+    }
+    if rotation::awaits_copy(object, &published.found.keys, live) {
+        return Ok(None);
     }
     let times = (context.clock.now(), context.clock.steady());
     let policy = policy(

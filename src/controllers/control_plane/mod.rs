@@ -173,12 +173,12 @@ async fn look_after(
         context,
     };
     let mut live = probe_machines(&published, &prepared.to_release, permit).await?;
+    live.is_self_hosted = context.dialer().is_own_cluster(&found.trust.ca_pem);
     let rollout = Box::pin(roll_out(&published, &mut live, permit)).await?;
     if object.spec.addons.is_some() {
         let applied = Box::pin(addons::apply(&published, &live));
         live.addons = permit.while_waiting(applied).await;
     }
-    live.is_self_hosted = context.dialer().is_own_cluster(&found.trust.ca_pem);
     let followed = Box::pin(endpoint::follow(&published, &live));
     live.endpoints = permit.while_waiting(followed).await;
     let cluster = match &observed.etcd {

@@ -4,9 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::{Patch, PatchParams};
-use kube::{Api, Client, ResourceExt};
-use serde_json::json;
+use kube::{Client, ResourceExt};
 
 use super::live::{Followed, Live};
 use super::memory::Context;
@@ -15,12 +13,13 @@ use super::plan::maker;
 use super::plan::rotation::{self, Hold};
 use super::published::Published;
 use crate::conditions::EventReason;
+use crate::controllers::backups;
 use crate::controllers::error::{Error, Stop};
 use crate::controllers::following::{self, Workers};
 use crate::controllers::machine_secrets::plan::Blocked;
 use crate::controllers::owned_secrets::{OwnedSecrets, owner_reference};
 use crate::crd::EtcdCluster;
-use crate::domain::{ControlPlane, untrusted};
+use crate::domain::{ControlPlane, rfc3339, untrusted};
 use crate::kube_ext::call::CallError;
 use crate::kube_ext::read::get;
 use crate::machine::keys;
@@ -110,6 +109,17 @@ async fn may_go_on(
     lagging: Option<String>,
 ) -> Result<(), Hold> {
     let (object, stored, context) = (published.object, &published.found.keys, published.context);
+    if rotation::awaits_copy(object, stored, live) {
+        request_backup(published, false).await;
+        let backup = object
+            .spec
+            .backup
+            .as_ref()
+            .map_or("", |_| "the next backup, or ");
+        return Err(Hold::For(format!(
+            "a copy of the new keys outside the cluster: {backup}seedbed kubeconfig -f FILE"
+        )));
+    }
     lagging.map(Hold::For).map_or(Ok(()), Err)?;
     let given = object
         .status
@@ -124,18 +134,16 @@ async fn may_go_on(
         .map_err(Hold::For)?;
     workers.awaited.clone().map(Hold::For).map_or(Ok(()), Err)?;
     match next.edit {
-        Edit::Switch => may_switch(published, live, next, &client).await,
+        Edit::Switch => may_switch(published, next, &client).await,
         Edit::Retire => may_retire(published, next, &client, &workers).await,
-        _ => clean(published, next, &client).await,
+        _ => {
+            clean(published, next, &client).await?;
+            purge(published).await
+        }
     }
 }
 
-async fn may_switch(
-    published: &Published<'_>,
-    live: &Live,
-    next: &Next,
-    client: &Client,
-) -> Result<(), Hold> {
+async fn may_switch(published: &Published<'_>, next: &Next, client: &Client) -> Result<(), Hold> {
     let stored = &published.found.keys;
     if next.keys.contains(&Key::FrontProxyCa)
         && !trusts_front_proxy(client, &stored.0[&Key::FrontProxyCa].pins).await?
@@ -144,19 +152,7 @@ async fn may_switch(
             "aggregated APIs to learn of the new CA".to_owned(),
         ));
     }
-    if !live.is_self_hosted || rotation::is_saved(published.object, stored) {
-        return Ok(());
-    }
-    request_backup(published).await;
-    let backup = published
-        .object
-        .spec
-        .backup
-        .as_ref()
-        .map_or("", |_| "the next backup, or ");
-    Err(Hold::For(format!(
-        "a copy of the new keys outside the cluster: {backup}seedbed rotate -f FILE"
-    )))
+    Ok(())
 }
 
 async fn may_retire(
@@ -228,31 +224,55 @@ async fn clean(published: &Published<'_>, next: &Next, client: &Client) -> Resul
     }
 }
 
-/// Asks for a backup with the keys as they are now, unless another request is open. The scheduled one does as well.
-async fn request_backup(published: &Published<'_>) {
+/// Has etcd forget its history. That still has the old keys of a cluster that manages itself, and what the old key has encrypted.
+async fn purge(published: &Published<'_>) -> Result<(), Hold> {
+    let stored = &published.found.keys;
+    let Some(etcd) = published
+        .etcd
+        .filter(|_| rotation::phase(stored) == Phase::Retiring)
+    else {
+        return Ok(());
+    };
+    let since = stored.under_way().map(|(_, record)| record.since).max();
+    let request = rfc3339(since.unwrap_or_default());
+    let has = |key| etcd.annotations().get(key) == Some(&request);
+    if has(names::ANNOTATION_PURGED) {
+        return Ok(());
+    } else if !has(names::ANNOTATION_PURGE_REQUESTED) {
+        annotate(published, etcd, names::ANNOTATION_PURGE_REQUESTED, &request).await;
+    }
+    Err(Hold::For(
+        "etcd to be compacted and defragmented, which needs all members to be healthy; the events of the EtcdCluster show a failure"
+            .to_owned(),
+    ))
+}
+
+/// Asks for a backup with the keys as they are now. Another request that is open does as well, unless this one `is_last`: that
+/// backup may have begun before the old keys were gone.
+async fn request_backup(published: &Published<'_>, is_last: bool) {
     let Some(etcd) = published
         .etcd
         .filter(|_| published.object.spec.backup.is_some())
     else {
         return;
     };
-    let own = format!("keys-{}", keys::version(&published.found.keys.steps()));
+    let own = match is_last {
+        true => format!("rotated-{}", published.context.clock.now().as_second()),
+        false => format!("keys-{}", keys::version(&published.found.keys.steps())),
+    };
     let open = etcd.annotations().get(names::ANNOTATION_BACKUP_REQUESTED);
     let answered = etcd
         .status
         .as_ref()
         .and_then(|it| it.backup.as_ref()?.request.as_ref());
-    if open.is_none() || (open == answered && open != Some(&own)) {
-        let patch = Patch::Merge(
-            json!({"metadata": {"annotations": {names::ANNOTATION_BACKUP_REQUESTED: own}}}),
-        );
-        let api: Api<EtcdCluster> = published.context.api(etcd);
-        if let Err(error) = api
-            .patch_metadata(&etcd.name_any(), &PatchParams::default(), &patch)
-            .await
-        {
-            tracing::warn!(%error, "cannot request a backup of the new keys");
-        }
+    if is_last || open.is_none() || (open == answered && open != Some(&own)) {
+        annotate(published, etcd, names::ANNOTATION_BACKUP_REQUESTED, &own).await;
+    }
+}
+
+async fn annotate(published: &Published<'_>, etcd: &EtcdCluster, key: &str, value: &str) {
+    if let Err(error) = backups::annotate(&published.context.client, etcd, key, value).await {
+        tracing::warn!(%error, key, "cannot annotate the EtcdCluster");
     }
 }
 
@@ -300,7 +320,7 @@ async fn write(published: &Published<'_>, next: &Next) -> Result<(), Stop<String
         secrets.replace(&stored).await?;
     }
     if let Edit::Finish(_) = next.edit {
-        request_backup(published).await;
+        request_backup(published, true).await;
     }
     let note = rotation::note(next);
     context

@@ -23,7 +23,9 @@ use crate::controllers::machines::rollout_status::{self, Rollout, Standing};
 use crate::controllers::machines::status::{agents_connected, in_use, of_kubelets, with_answers};
 use crate::controllers::published_spec::Refused;
 use crate::controllers::write_status::{Fence, count};
-use crate::crd::{BackupStatus, ControlPlane, ControlPlaneStatus, EtcdCluster, MachineStatus};
+use crate::crd::{
+    BackupStatus, ControlPlane, ControlPlaneStatus, EtcdCluster, MachineStatus, RotationPhase,
+};
 use crate::domain::{Machine, untrusted};
 use crate::kube_ext::events::EventSpec;
 use crate::kube_ext::owner::is_controlled_by;
@@ -260,7 +262,12 @@ fn conditions(facts: &Facts<'_>, stored: &ControlPlaneStatus) -> Conditions {
         Progress::Probed(.., probed) => {
             rollout_status::add_held_drain(&mut conditions, probed.live.held_drain.clone());
             let outdated = outdated_keys(&probed.live);
-            for why in outdated.iter().chain(probed.live.endpoint_wait()) {
+            let unsaved = unsaved_keys(probed);
+            for why in outdated
+                .iter()
+                .chain(&unsaved)
+                .chain(probed.live.endpoint_wait())
+            {
                 add_wait(&mut conditions, why);
             }
             addon_rows::set_conditions(&mut conditions, &probed.live.addons)
@@ -278,6 +285,15 @@ fn outdated_keys(live: &Live) -> Option<Cause> {
     Some(Cause {
         reason: Reason::KeysOutdated,
         message: format!("{machine}: {HAS_NEWER_KEYS}"),
+    })
+}
+
+/// No rollout is planned while new keys have no copy, so none can say that machines are behind.
+fn unsaved_keys(probed: &Probed) -> Option<Cause> {
+    let rotation = probed.live.keys.status.as_ref()?;
+    (probed.rollout.is_none() && rotation.phase == RotationPhase::Trusting).then(|| Cause {
+        reason: Reason::RollingOut,
+        message: rotation.message.clone(),
     })
 }
 

@@ -124,6 +124,12 @@ pub const ANNOTATION_IDENTITY: &str = "seedbed.dev/identity";
 pub const ANNOTATION_BACKUP_DOWNLOADED: &str = "seedbed.dev/backup-downloaded";
 /// Annotation on an EtcdCluster that requests a backup whenever its value changes.
 pub const ANNOTATION_BACKUP_REQUESTED: &str = "seedbed.dev/backup-requested";
+/// Annotation on an EtcdCluster that has its history compacted and its members defragmented whenever its value changes.
+#[doc(hidden)]
+pub const ANNOTATION_PURGE_REQUESTED: &str = "seedbed.dev/purge-requested";
+/// The last such value for which that is done.
+#[doc(hidden)]
+pub const ANNOTATION_PURGED: &str = "seedbed.dev/purged";
 /// Annotation with which a ControlPlane has its EtcdCluster backed up before this minor release, such as `v1.37`.
 pub const ANNOTATION_UPGRADING_TO: &str = "seedbed.dev/upgrading-to";
 /// Annotation with a minor release, such as `v1.37`, whose upgrade does not wait for a backup.

@@ -140,8 +140,13 @@ pub fn lagging(control_plane: &ControlPlane, live: &Live) -> Option<String> {
     })
 }
 
+/// Whether machines must not get new keys yet. A cluster that manages itself could not be rescued with keys that only it has.
+pub fn awaits_copy(object: &crd::ControlPlane, stored: &StoredKeys, live: &Live) -> bool {
+    live.is_self_hosted && phase(stored) == Phase::Trusting && !is_saved(object, stored)
+}
+
 /// Whether a backup or `keys.age` has the keys as they are now.
-pub fn is_saved(object: &crd::ControlPlane, stored: &StoredKeys) -> bool {
+fn is_saved(object: &crd::ControlPlane, stored: &StoredKeys) -> bool {
     let saved = object.annotations().get(names::ANNOTATION_KEYS_SAVED);
     let backup = object
         .status
