@@ -11,7 +11,7 @@ use super::Settings;
 use super::changes::{self, ChangeError};
 use super::journal::{Journal, Replaced, Restart};
 use super::on_host::OnHost;
-use super::{disk, host, host_files, pause, program};
+use super::{disk, host, host_files, pause, program, restore};
 use crate::domain::is_below;
 use crate::machine::host::HostChange;
 use crate::machine::notes::Confirmation;
@@ -304,9 +304,16 @@ pub(super) fn note(settings: &Settings, seen: Result<(), String>) -> Result<(), 
             restart.fail(&why)?;
         }
     }
-    match restart.steps.is_empty() {
-        true => journal.close(&settings.state)?,
-        false => journal.write(&settings.state)?,
+    if !restart.steps.is_empty() {
+        return Ok(journal.write(&settings.state)?);
+    }
+    let has_given_way =
+        restart.failed.is_some() && !restart.rollback_failed && restore::is_waiting(settings);
+    journal.close(&settings.state)?;
+    if has_given_way {
+        // The change was not at fault. The operator sends one again that the agent does not know.
+        journal.restart = None;
+        journal.write(&settings.state)?;
     }
     Ok(())
 }

@@ -7,6 +7,7 @@ use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -21,6 +22,9 @@ const COMMAND: &str = "restore-etcd";
 /// Files in the agent's state folder.
 const RECORD: &str = "restore.json";
 const SNAPSHOT: &str = "snapshot-";
+/// Written whenever an order is refused because pods restart, and meaningful for [`WAITING`] after that.
+pub(super) const REFUSED: &str = "restore-refused";
+const WAITING: Duration = Duration::from_secs(60);
 
 /// What outlives the agent and the boot.
 #[derive(Default, Deserialize, Serialize)]
@@ -69,6 +73,7 @@ fn note(settings: &Settings, order: RestoreOrder) -> Result<(), ChangeError> {
     check_member(&order).map_err(ChangeError::Later)?;
     snapshot(settings, &order.restore)?;
     if let Some(other) = Journal::read(&settings.state, &[]).restarting() {
+        fs::write(settings.state.join(REFUSED), [])?;
         return Err(Refusal::Busy(other.name.clone()).into());
     }
     let mut record = Record::read(settings);
@@ -93,6 +98,12 @@ fn note(settings: &Settings, order: RestoreOrder) -> Result<(), ChangeError> {
     }
     record.pending = Some(order);
     Ok(record.write(settings)?)
+}
+
+/// Whether a restore waits for the change that is under way.
+pub(super) fn is_waiting(settings: &Settings) -> bool {
+    let written = fs::metadata(settings.state.join(REFUSED)).and_then(|file| file.modified());
+    written.is_ok_and(|at| at.elapsed().is_ok_and(|age| age < WAITING))
 }
 
 fn check_member(order: &RestoreOrder) -> Result<(), String> {

@@ -11,13 +11,15 @@ use super::changes::ChangeError;
 use super::journal::{Journal, Restart};
 use super::{
     Agent, RETRY, Settings, alone, crash_loop, gates, host, last_line, program, reboot, restart,
-    static_pods,
+    restore, static_pods,
 };
 use crate::machine::host::{REBOOT_STEP, WRITE_HOST_FILES};
 use crate::machine::{KubeletChange, MachinePod, PodProbe, RestartStep};
 
 /// Longest interval at which a kubelet retries an API server that does not answer.
 const HEARD: Duration = Duration::from_secs(60);
+/// A restore that is only being planned does not disturb a pod that restarts within this time.
+const USUAL_RESTART: Duration = Duration::from_secs(45);
 
 impl Agent {
     /// Carries out what is left of a change. In the pod, that restarts static pods; on the host (`on_host`), the kubelet.
@@ -122,18 +124,25 @@ async fn wait<K: Future<Output = ()>>(
     let restart = journal.restarting();
     let on_host = restart.is_some_and(Restart::is_on_host);
     let kubelet = restart.and_then(|restart| restart.kubelet.as_ref());
-    let seen = match (&step, &probe) {
-        _ if on_host && step == REBOOT_STEP => Ok(()),
-        // The old pod has ended with the old kubelet.
-        (RestartStep::Restart(pod), Some(probe))
-            if kubelet.is_some_and(KubeletChange::is_minor) =>
-        {
-            gates::wait_for_start(*pod, probe).await
+    let goes_back = restart.is_some_and(|restart| restart.failed.is_some());
+    let seen = async {
+        match (&step, &probe) {
+            _ if on_host && step == REBOOT_STEP => Ok(()),
+            // The old pod has ended with the old kubelet.
+            (RestartStep::Restart(pod), Some(probe))
+                if kubelet.is_some_and(KubeletChange::is_minor) =>
+            {
+                gates::wait_for_start(*pod, probe).await
+            }
+            _ => tokio::select! {
+                seen = gates::wait(&step, probe.as_ref(), free) => seen,
+                why = crash_loop::of_kubelet(&step) => Err(why),
+            },
         }
-        _ => tokio::select! {
-            seen = gates::wait(&step, probe.as_ref(), free) => seen,
-            why = crash_loop::of_kubelet(&step) => Err(why),
-        },
+    };
+    let seen = tokio::select! {
+        seen = seen => seen,
+        seen = give_way(settings, goes_back), if matches!(step, RestartStep::Restart(_)) => seen,
     };
     let Err(why) = seen else {
         return Ok(());
@@ -145,6 +154,20 @@ async fn wait<K: Future<Output = ()>>(
         _ => why,
     });
     Err(quoted.await.map_err(|error| error.to_string())?)
+}
+
+/// Without a quorum, neither etcd nor the API server gets ready, with new files or with old ones. The restore that repairs this
+/// needs the machine, so the change is taken back without waiting for them.
+async fn give_way(settings: &Settings, goes_back: bool) -> Result<(), String> {
+    if !goes_back {
+        sleep(USUAL_RESTART).await;
+    }
+    while !restore::is_waiting(settings) {
+        sleep(RETRY).await;
+    }
+    goes_back
+        .then_some(())
+        .ok_or_else(|| "a restore of etcd needs this machine".to_owned())
 }
 
 /// Carries out the part of a step that is no change of files.

@@ -232,6 +232,22 @@ fn a_pod_that_does_not_answer_gets_its_old_files_back() {
     assert!(machine.has(&good));
 }
 
+/// Otherwise the rollout would count as failed after the restore, and wait for a person.
+#[test]
+fn a_change_that_has_given_way_to_a_restore_is_taken_again() {
+    let machine = Machine::new();
+    let new = [(API_SERVER, "new")];
+    machine.begin(&new, "first").unwrap();
+    next(&machine.settings, false).unwrap();
+    fs::write(machine.settings.state.join(restore::REFUSED), []).unwrap();
+    note(&machine.settings, Err("a restore needs it".to_owned())).unwrap();
+    machine.go_on().unwrap();
+    assert!(machine.has(&[]) && machine.report().restart.is_none());
+    machine.begin(&new, "first").unwrap();
+    machine.go_on().unwrap();
+    assert!(machine.has(&new));
+}
+
 /// The operator would restart it.
 #[test]
 fn an_api_server_is_not_called_down_while_its_machine_boots() {
