@@ -70,7 +70,10 @@ impl MachineAnswers {
         let expires_soon = shown.is_some_and(|shown| expires_soon(shown, machine.validity, now));
         let lacks_files = account.is_some_and(|account| !account.lacking.is_empty());
         // It may still be taking the files that it was sent.
-        let is_taking = attempt.is_some_and(|attempt| attempt.is_recent(time));
+        let is_taking = attempt.is_some_and(|attempt| {
+            attempt.is_recent(time)
+                && !account.is_some_and(|account| attempt.is_confirmed(account, time))
+        });
         let shows_older = account.is_some_and(Account::has_reloaded)
             && shown.is_some_and(|shown| Some(shown) < machine.newest);
         Reloadable {

@@ -16,6 +16,9 @@ use crate::pki::{Leaf, secret_names};
 /// An agent is asked again after this time, and a machine has this long to take the files that it was sent.
 pub const ANSWER_PERIOD: Duration = Duration::from_secs(30);
 
+/// How long programs have to stumble over files that their machine has confirmed, before the next machine gets them.
+const SETTLING: Duration = Duration::from_secs(5);
+
 /// How long the other workers do not get the same files after one has fallen silent with them.
 const SILENCE: Duration = Duration::from_secs(900);
 
@@ -39,6 +42,13 @@ impl Attempt {
     pub fn new(at: Duration, refused: Option<String>) -> Self {
         let refused = refused.map(|why| untrusted(&why, Bound::RowMessage.limit()));
         Self { at, refused }
+    }
+
+    /// Whether the machine has had them for a moment, by its `account`. One from before they were sent still lacks them.
+    pub(super) fn is_confirmed(&self, account: &Account, now: Duration) -> bool {
+        self.refused.is_none()
+            && account.lacking.is_empty()
+            && now.saturating_sub(self.at) >= SETTLING
     }
 
     /// Whether the machine may still be taking them.
