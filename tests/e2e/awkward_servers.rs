@@ -210,9 +210,9 @@ fn serve_registry_and_proxy(jump: &Machine) -> Result<()> {
 
 /// All founders are set up with an argument with which no API server starts. Returns what `up` has said.
 fn fails_once(site: &Site) -> Result<String> {
-    let argument = r"  apiServer:\n    extraArgs: [{name: max-requests-inflight, value: '-1'}]\n";
+    let argument = r"\n    - {name: max-requests-inflight, value: '-1'}";
     site.run(&format!(
-        r#"sed "s/^  addons:/{argument}&/" cluster.yaml >wrong.yaml; {} >said 2>&1 & echo $! >pid"#,
+        r#"sed "s/^    extraArgs:$/&{argument}/" cluster.yaml >wrong.yaml; {} >said 2>&1 & echo $! >pid"#,
         with_password("up -f wrong.yaml")
     ))?;
     block_until("up to name the argument", MACHINES_LIMIT, || {

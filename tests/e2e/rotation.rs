@@ -134,7 +134,10 @@ fn an_adopted_cluster_gets_encryption_longer_lives_and_new_keys() {
             "kubectl -n clusters patch controlplanes.seedbed.dev prod --type merge -p '{spec}'"
         ))?;
         site.awaits("{.status.certificates.rotation.phase}", "Trusting")?;
-        tell("rotation", &site.run(&format!("{ROTATE} --yes"))?);
+        tell(
+            "rotation",
+            &site.run(&format!("{ROTATE} --key Encryption --yes"))?,
+        );
         all_secrets_have(site, "key1")?;
 
         tell("rotation", &site.run(&format!("{ROTATE} --extend --yes"))?);

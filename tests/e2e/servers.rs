@@ -306,7 +306,7 @@ fn manages_itself(site: &Site) -> Result<()> {
 
     let plain = site.run("grep -rlE 'PRIVATE KEY|tls.key' prod.seedbed; ls prod.seedbed")?;
     ensure!(
-        plain == "keys.age\nkubeconfig\nmanifests.txt\nrecipients.txt\nvalues.yaml",
+        plain == "keys.age\nkubeconfig\nmanifests.txt\nrecipients.txt\nseen.json\nvalues.yaml",
         "{plain}"
     );
     let copy = "age -d -i .config/seedbed/identity.txt prod.seedbed/keys.age | sed -n 's/^ *secrets.json: //p' | base64 -d";
@@ -347,9 +347,9 @@ fn changes_an_argument_without_a_failed_request(site: &Site) -> Result<()> {
         Some(laptop.namespace()),
         &SOME,
     )?;
-    let argument = r"  apiServer:\n    extraArgs: [{name: event-ttl, value: 2h}]\n";
+    let argument = r"\n    - {name: event-ttl, value: 2h}";
     site.run(&format!(
-        "sed -i 's/^  addons:/{argument}&/' cluster.yaml && kubectl apply -f cluster.yaml"
+        "sed -i 's/^    extraArgs:$/&{argument}/' cluster.yaml && kubectl apply -f cluster.yaml"
     ))?;
     block_until("the argument on all machines", MACHINES_LIMIT, || {
         let running =

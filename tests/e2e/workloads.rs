@@ -247,7 +247,7 @@ fn files_and_kubectl_agree(site: &Site) -> Result<()> {
     );
     let said = site.run(&format!("{UP} --check"))?;
     ensure!(
-        said.contains("NodePool prod-workers: would be applied")
+        said.contains("NodePool prod-workers\n  + spec.rollout.onDrainTimeout")
             && !said.contains("ConfigMap")
             && site.run(limit)?.is_empty(),
         "{said}"
@@ -256,7 +256,7 @@ fn files_and_kubectl_agree(site: &Site) -> Result<()> {
     site.run("sed 's/server-4/server-5/; s/10.0.0.14/10.0.0.15/' cluster.yaml >slip.yaml")?;
     let said = site.fails("echo n | script -qec 'seedbed up -f slip.yaml' /dev/null")?;
     ensure!(
-        said.contains("Remove server-4 from prod?") && site.run(limit)?.is_empty(),
+        said.contains("remove server-4 from prod?") && site.run(limit)?.is_empty(),
         "{said}"
     );
     let said = site

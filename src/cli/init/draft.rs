@@ -129,6 +129,14 @@ pub(super) fn manifest(
     Ok(text + &addon.document)
 }
 
+/// Seedbed's forwarders notice within a second that an API server stops, and so does kube-proxy. The old pod then ends before the
+/// kubelet first tries to start the new one, after 10 to 15 s. With the default of 15 s, that takes a second try.
+const SHUTDOWN_DELAY: &str = "  apiServer:
+    extraArgs:
+    # Makes rollouts faster. Remove it before you put a load balancer in front of the servers.
+    - {name: shutdown-delay-duration, value: 5s}
+";
+
 impl<'a> Cluster<'a> {
     fn servers(&self) -> impl Iterator<Item = &'a Server<'a>> + Clone {
         self.control_plane.iter().chain(self.workers)
@@ -262,7 +270,7 @@ impl<'a> Cluster<'a> {
                 scalar(host)
             ),
         };
-        format!("  endpoint:\n    {virtual_ip}\n")
+        format!("  endpoint:\n    {virtual_ip}\n{SHUTDOWN_DELAY}")
     }
 
     /// Those of the proxy and the mirrors.
