@@ -45,6 +45,10 @@ pub(super) struct SshConfig {
 }
 
 impl SshConfig {
+    pub(super) fn is_given(&self) -> bool {
+        self.ssh_config.is_some() || self.ask_sudo_password
+    }
+
     pub(super) fn open(&self, context: &Context) -> io::Result<Ssh> {
         let password = self
             .ask_sudo_password
@@ -78,6 +82,12 @@ impl SiteArgs {
         identity: Option<PathBuf>,
     ) -> Result<Site> {
         let manifest = manifest::as_written(files)?;
+        if context.kubeconfig.is_some() || context.kube_context.is_some() {
+            context.say(
+                "warning",
+                "--file uses the state directory, so --kubeconfig and --context have no effect",
+            );
+        }
         let flags = Flags {
             files: files.to_vec(),
             state: self.state.clone(),

@@ -15,8 +15,12 @@ use super::output::{Answer, Output, Text, Title, Tone};
 use super::seed::{self, Owner};
 use crate::context::Context;
 use crate::crd::{MachineConfig, NodePool};
+use crate::ops::apply::Unnoted;
 use crate::ops::compare::stored;
-use crate::ops::plan::{NO_WAY_BACK, View, exit_code, predict, resolved, text};
+use crate::ops::plan::{NO_WAY_BACK, View, exit_code, resolved, text};
+use crate::ops::review::{Change, Seen};
+use crate::ops::state::State;
+use crate::report::Outcome;
 use crate::resolve::control_plane::Resolved;
 use crate::resolve::fields::newer_programs;
 use crate::versions::{KUBELETS_BEHIND, images};
@@ -26,7 +30,7 @@ use crate::versions::{KUBELETS_BEHIND, images};
 /// For a ControlPlane, an EtcdCluster on its own machines or a NodePool, it shows what each machine runs and gets, which one is
 /// next, what the rollout waits for, and how to approve it.
 ///
-/// With --file, it shows the same as if you had applied that manifest. For a control plane, it also shows the Kubernetes
+/// With --file, it shows each field that the manifest changes, and then the same as if you had applied it. For a control plane, it also shows the Kubernetes
 /// versions on the way, and the images that machines pull for them. Nothing is written; `seedbed diff` shows everything else
 /// that would change.
 ///
@@ -82,7 +86,7 @@ pub(super) async fn plan(
             Owner::EtcdCluster(object) => View::from(&*object),
         });
         let views = owner.into_iter().chain(pool.as_deref().map(View::from));
-        let answer = answer(&views.collect::<Vec<_>>());
+        let answer = answer("", &views.collect::<Vec<_>>());
         let mut answer = answer.ok_or_else(|| seed::nothing(name, &namespace))?;
         answer.text.push(&newer);
         Ok(answer)
@@ -103,8 +107,9 @@ fn newer<'a>(configs: impl IntoIterator<Item = &'a Option<MachineConfig>>) -> St
 }
 
 /// `None` without any object.
-fn answer(views: &[View]) -> Option<Answer> {
+fn answer(review: &str, views: &[View]) -> Option<Answer> {
     let mut all = Text::default();
+    all.push(review);
     for view in views {
         all.push_headed(Tone::of_exit_code(exit_code(view)), &text(view));
     }
@@ -118,22 +123,26 @@ fn answer(views: &[View]) -> Option<Answer> {
 
 /// How a manifest would change running machines.
 async fn of_manifest(context: &Context, args: &Plan) -> Result<Answer, Box<dyn Error>> {
-    let mut new = manifest::read(&args.files)?;
-    // Reading the seed adds the objects that these need.
-    let given = new.names();
-    let client = stored::reach(context, &mut new, args.namespace.clone()).await?;
-    let mut old = stored::read(&client, &mut new).await?;
-    old.default_agent_images();
-    new.default_agent_images();
-    let name = &args.name;
-    let views = predict([&old, &new], &given, name.as_deref(), context.clock.now())?;
+    let mut given = manifest::as_written(&args.files)?;
+    let client = stored::reach(context, &mut given, args.namespace.clone()).await?;
+    let change = Change::read(&client, &given, Unnoted::Go).await?;
+    let seen = State::of_kubeconfig(context)
+        .filter(|state| {
+            given
+                .names()
+                .contains(&format!("ControlPlane {}", state.cluster()))
+        })
+        .and_then(|state| state.seen());
+    let review = change.review(&seen.unwrap_or_else(|| Seen::last_applied(&change.old)));
+    let (name, new) = (&args.name, &change.new);
+    let views = change.rollouts(name.as_deref(), context.clock.now())?;
     let mut later = String::new();
     for object in &new.control_planes {
         if views.iter().any(|view| view.title == Title::of(object)) {
-            later += &releases(&resolved(object, &new)?);
+            later += &releases(&resolved(object, new)?);
         }
     }
-    let Some(mut answer) = answer(&views) else {
+    let Some(mut answer) = answer(&review.to_string(), &views) else {
         let name = name
             .as_ref()
             .map_or_else(String::new, |name| format!(" {name:?}"));
@@ -149,6 +158,13 @@ async fn of_manifest(context: &Context, args: &Plan) -> Result<Answer, Box<dyn E
             .chain(of_pools),
     ));
     answer.data["upgrade"] = json!(later.trim_end());
+    answer.data["review"] = review.data();
+    if let Some(why) = &review.held {
+        answer
+            .text
+            .push_headed(Tone::Critical, &format!("held: {why}\n"));
+        answer.code = Outcome::ActionNeeded.exit_code();
+    }
     Ok(answer)
 }
 

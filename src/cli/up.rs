@@ -1,11 +1,13 @@
 //! `seedbed up`: from servers with SSH to a cluster that runs Seedbed and manages itself.
 
+use std::cell::RefCell;
 use std::io::Write;
 use std::path::PathBuf;
 
-use clap::Args;
+use clap::builder::Resettable;
+use clap::{Args, Id};
 
-use super::args::{Files, SiteArgs};
+use super::args::SiteArgs;
 use super::wrap::plain_for_stdout;
 use crate::context::Context;
 use crate::deliver::Options;
@@ -19,12 +21,21 @@ use crate::ops::up::{self, Request};
 /// FILE has one ControlPlane with its NodePools, Secrets and ConfigMaps, as `seedbed init` prints them. Needs no seed, and no registry
 /// for Seedbed: the machines make its image from this binary.
 ///
-/// You can interrupt it, and run it again at any time. It then repairs what machines have lost, applies FILE, sets up new machines,
+/// You can interrupt it, and run it again at any time. It then repairs what machines have lost, shows what FILE changes, applies it,
+/// sets up new machines,
 /// and gives the cluster this build of Seedbed, unless the cluster has a newer one or Helm has taken the installation over.
 #[derive(Args)]
+#[command(mut_arg("state", |state| state.requires(Resettable::<Id>::Reset)))]
 pub(super) struct Up {
-    #[command(flatten)]
-    manifests: Files,
+    /// Manifest with the objects. Can be given several times; "-" reads standard input.
+    #[arg(
+        short,
+        long = "file",
+        alias = "filename",
+        value_name = "FILE",
+        default_value = "cluster.yaml"
+    )]
+    files: Vec<PathBuf>,
 
     /// Public key of age that can decrypt the copy of the keys. It is remembered, and can be given several times. Default: that
     /// of ~/.config/seedbed/identity.txt, which is made if nobody else could decrypt it.
@@ -40,7 +51,7 @@ pub(super) struct Up {
     #[arg(long)]
     check: bool,
 
-    /// Do not ask before machines that have left FILE are removed.
+    /// Do not ask about removals, downgrades and the other changes that are marked with "!".
     #[arg(short, long)]
     yes: bool,
 
@@ -52,23 +63,24 @@ pub(super) struct Up {
 }
 
 pub(super) async fn up(context: &Context, args: Up, out: &mut impl Write) -> Result<()> {
-    let site = args
-        .site
-        .open(context, &args.manifests.files, args.identity)?;
+    let site = args.site.open(context, &args.files, args.identity)?;
     let run = if args.check { Run::Dry } else { Run::Real };
+    let out = RefCell::new(out);
+    let show = |text: &str| {
+        Ok(out
+            .borrow_mut()
+            .write_all(plain_for_stdout(text).as_bytes())?)
+    };
     let request = Request {
         recipients: &args.recipients,
         options: &args.options,
         run,
         has_agreed: args.yes,
+        show: &show,
     };
     Box::pin(up::up(&site, &request)).await?;
-    if args.check {
-        return Ok(writeln!(
-            out,
-            "All checks have passed. Nothing was changed."
-        )?);
+    match run {
+        Run::Dry => show("All checks have passed. Nothing was changed.\n"),
+        Run::Real => show(&site.state.summary(site.name())),
     }
-    let summary = site.state.summary(site.name());
-    Ok(write!(out, "{}", plain_for_stdout(&summary))?)
 }

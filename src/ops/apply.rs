@@ -6,6 +6,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::{ApiResource, DynamicObject, Patch, PatchParams, PostParams};
 use kube::{Api, Client, Resource, ResourceExt};
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::manifest::{Manifest, title};
@@ -14,7 +15,7 @@ use super::wait::Wait;
 use crate::domain::{dns_subdomain, is_label_value, is_qualified_name, show};
 use crate::kube_ext::call::{reason, send};
 
-const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+pub(super) const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 /// All annotations of an object may have 256 KiB.
 pub(crate) const NOTED_BYTES: usize = 200 << 10;
 /// What an API server takes in one Secret or ConfigMap.
@@ -28,12 +29,13 @@ pub(crate) struct Written {
     value: Value,
 }
 
-/// What an apply does to an object.
+/// What becomes of the fields of a spec that a manifest lacks, if no annotation says which of them were applied.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Effect {
-    Creates,
-    Changes,
-    Nothing,
+pub(crate) enum Unnoted {
+    /// As with `seedbed up`.
+    Stay,
+    /// As with an apply on the server's side.
+    Go,
 }
 
 /// The Secrets and ConfigMaps of a manifest, which are applied first.
@@ -95,6 +97,54 @@ pub(crate) fn note(manifest: &mut Manifest) {
         .config_maps
         .values_mut()
         .for_each(|one| note(one, &namespace));
+}
+
+/// Gives the objects in `new` what they would have if those that are `given` were applied to the `old` ones.
+pub(crate) fn simulate(given: &Manifest, old: &Manifest, new: &mut Manifest, unnoted: Unnoted) {
+    fn each<'a, K>(
+        [given, old]: [impl Iterator<Item = &'a K> + Clone; 2],
+        new: impl Iterator<Item = &'a mut K>,
+        unnoted: Unnoted,
+    ) where
+        K: Resource<DynamicType = ()> + Serialize + DeserializeOwned + 'a,
+    {
+        for object in new {
+            let [given, old] = [&given, &old]
+                .map(|side| side.clone().find(|it| it.meta().name == object.meta().name));
+            if let Some((given, old)) = given.zip(old) {
+                let written = Written::of(given, &old.namespace().unwrap_or_default());
+                if let Ok(merged) = serde_json::from_value(written.merged(json!(old), unnoted)) {
+                    *object = merged;
+                }
+            }
+        }
+    }
+    let sides = [given, old];
+    each(
+        sides.map(|it| it.control_planes.iter()),
+        new.control_planes.iter_mut(),
+        unnoted,
+    );
+    each(
+        sides.map(|it| it.etcd_clusters.iter()),
+        new.etcd_clusters.iter_mut(),
+        unnoted,
+    );
+    each(
+        sides.map(|it| it.node_pools.iter()),
+        new.node_pools.iter_mut(),
+        unnoted,
+    );
+    each(
+        sides.map(|it| it.secrets.values()),
+        new.secrets.values_mut(),
+        unnoted,
+    );
+    each(
+        sides.map(|it| it.config_maps.values()),
+        new.config_maps.values_mut(),
+        unnoted,
+    );
 }
 
 /// Refuses what an API server would, beyond the specs that `objects::resolve` checks.
@@ -214,7 +264,7 @@ impl Written {
 
     /// Applies on the client's side where it can. The server would keep a machine that `kubectl apply` has added, and that the
     /// file no longer has.
-    pub(crate) async fn apply(&self, client: Client, run: Run) -> Result<Effect, Wait> {
+    pub(crate) async fn apply(&self, client: Client, run: Run) -> Result<(), Wait> {
         let [name, namespace] = [&self.metadata.name, &self.metadata.namespace]
             .map(|it| it.as_deref().unwrap_or_default());
         let api = Api::<DynamicObject>::namespaced_with(client, namespace, &self.resource);
@@ -261,23 +311,21 @@ impl Written {
             .await
         };
         applied.map_err(|error| self.refusal(&error, run))?;
-        Ok(stored.map_or(Effect::Creates, |stored| {
-            self.effect_on(json!(stored), &last)
-        }))
+        Ok(())
     }
 
-    /// The annotation does not count, because kubectl writes it differently.
-    fn effect_on(&self, mut stored: Value, last: &Value) -> Effect {
-        let without = json!({"metadata": {"annotations": {LAST_APPLIED: null}}});
-        json_patch::merge(&mut stored, &without);
-        let (mut wanted, mut after) = (self.value.clone(), stored.clone());
+    /// What [`Self::apply`] makes of the `stored` object, without the annotation.
+    fn merged(&self, mut stored: Value, unnoted: Unnoted) -> Value {
+        let noted = stored["metadata"]["annotations"][LAST_APPLIED].as_str();
+        let last = match noted.and_then(|text| serde_json::from_str(text).ok()) {
+            Some(last) => last,
+            None if unnoted == Unnoted::Go => json!({"spec": stored["spec"]}),
+            None => Value::Null,
+        };
+        let mut wanted = self.value.clone();
         wanted["metadata"]["annotations"][LAST_APPLIED] = Value::Null;
-        json_patch::merge(&mut after, &with_removals(wanted, last));
-        if after == stored {
-            Effect::Nothing
-        } else {
-            Effect::Changes
-        }
+        json_patch::merge(&mut stored, &with_removals(wanted, &last));
+        stored
     }
 
     fn refusal(&self, error: &kube::Error, run: Run) -> Wait {

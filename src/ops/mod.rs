@@ -3,7 +3,8 @@
 //! `up`, `adopt`, `transfer`, `restore` and `rescue` are lists of steps that can be repeated. They share the rest: `manifest`, `objects` and `machines`
 //! read, resolve and render files. `connect` and `seed` reach a seed, and `cluster` the one that a `site` describes. `state` and
 //! `stored` are what stays on this computer, `identity` opens that, and `keys` signs an `access` with it. `backups` finds and takes
-//! those, `operator` installs Seedbed, `apply` writes a manifest, `network` says what its machines have to reach,
+//! those, `operator` installs Seedbed, `review` shows what a manifest changes, with `compare` and `plan`, `apply` writes it,
+//! `network` says what its machines have to reach,
 //! `completion` sets up the machines that it asks for, `wait` waits, and `observe` gathers facts for the diagnosis.
 
 pub(crate) mod access;
@@ -14,6 +15,7 @@ pub(crate) mod cluster;
 pub(crate) mod compare;
 pub(crate) mod completion;
 pub(crate) mod connect;
+pub(crate) mod credentials;
 pub(crate) mod files;
 mod full_etcd;
 pub(crate) mod identity;
@@ -33,6 +35,7 @@ mod proof;
 pub(crate) mod rescue;
 pub(crate) mod reset;
 pub(crate) mod restore;
+pub(crate) mod review;
 pub(crate) mod rotate;
 pub mod schema;
 pub(crate) mod seed;

@@ -41,6 +41,8 @@ pub(crate) struct Operator<'a> {
     endpoint: HostPort,
     /// How many machines it can run on.
     machines: usize,
+    /// It takes the place even of a newer build.
+    pub replaces_newer: bool,
 }
 
 /// How the operator in a cluster compares with this one.
@@ -78,6 +80,7 @@ impl<'a> Operator<'a> {
             dns_policy,
             endpoint: for_nodes(&Endpoints::of(object).wanted),
             machines: control_plane.machines.len(),
+            replaces_newer: false,
         }
     }
 
@@ -181,7 +184,9 @@ impl<'a> Operator<'a> {
                 .get(COMMITTED)
                 .and_then(|time| time.parse().ok());
             let version = installed.labels().get(VERSION).map_or("", String::as_str);
-            if let Some(why) = newer(version, committed, self.program.committed) {
+            if let Some(why) =
+                newer(version, committed, self.program.committed).filter(|_| !self.replaces_newer)
+            {
                 cluster.ssh.context.say(RELEASE, &why);
                 return Ok(Installed::Kept);
             }

@@ -18,6 +18,7 @@ use super::files::{FileError, context, private_folder, remove_folder, replace_fo
 use super::identity::{self, Recipient};
 use super::keys::Keys;
 use super::manifest::Manifest;
+use super::review::Seen;
 use super::wait::{Wait, of_status};
 use crate::backup;
 use crate::context::Context;
@@ -38,6 +39,8 @@ pub(crate) const KEYS: &str = "keys.age";
 const RECIPIENTS: &str = "recipients.txt";
 /// The files of the last `seedbed up`, one in each line, relative to the parent of this directory.
 const MANIFESTS: &str = "manifests.txt";
+/// The cluster's objects after the last apply from here. Each copy of the directory has its own, so Git ignores it.
+const SEEN: &str = "seen.json";
 
 pub(crate) struct State {
     path: PathBuf,
@@ -118,6 +121,22 @@ impl State {
         matches!(probed, Ok(Err(fs::TryLockError::WouldBlock)))
     }
 
+    /// `None`: there is no record, or it is damaged.
+    pub(crate) fn seen(&self) -> Option<Seen> {
+        serde_json::from_slice(&fs::read(self.file(SEEN)).ok()?).ok()
+    }
+
+    pub(crate) fn note_seen(&self, seen: &Seen) -> Result<()> {
+        let ignored = fs::read_to_string(self.file(".gitignore")).unwrap_or_default();
+        if !ignored.contains(SEEN) {
+            self.write(
+                ".gitignore",
+                format!("{}\n/{SEEN}\n", ignored.trim_end()).as_bytes(),
+            )?;
+        }
+        Ok(self.write(SEEN, &serde_json::to_vec(seen)?)?)
+    }
+
     pub(crate) fn path(&self) -> &Path {
         &self.path
     }
@@ -196,18 +215,49 @@ impl State {
             .map(ToString::to_string)
             .filter(|one| !known.contains(one));
         // Appended, so that comments stay.
-        let mut lines: Vec<String> = fs::read_to_string(self.file(RECIPIENTS))
-            .unwrap_or_default()
-            .lines()
-            .map(str::to_owned)
-            .collect();
-        lines.extend(added);
-        Ok(self.write(RECIPIENTS, (lines.join("\n") + "\n").as_bytes())?)
+        self.edit_recipients(|lines| lines.extend(added))
+    }
+
+    /// Forgets those that the cluster's backups have as well. They then have one list, and a key that leaves it is gone.
+    pub(crate) fn leave_recipients_to(&self, object: &ControlPlane) -> Result<()> {
+        let listed = of_backups(object);
+        self.edit_recipients(|lines| lines.retain(|line| listed.iter().all(|it| it != line.trim())))
+    }
+
+    fn edit_recipients(&self, edit: impl FnOnce(&mut Vec<String>)) -> Result<()> {
+        let text = fs::read_to_string(self.file(RECIPIENTS)).unwrap_or_default();
+        let mut lines = Vec::from_iter(text.lines().map(str::to_owned));
+        edit(&mut lines);
+        let text = String::from_iter(lines.iter().flat_map(|line| [line, "\n"]));
+        Ok(self.write(RECIPIENTS, text.as_bytes())?)
+    }
+
+    /// Says who can open the keys that are saved from now on. Returns whether anybody can whom the cluster does not list.
+    pub(crate) fn show_recipients(&self, context: &Context, object: &ControlPlane) -> Result<bool> {
+        let listed = BTreeSet::from_iter(
+            object
+                .spec
+                .backup
+                .iter()
+                .flat_map(|it| it.recipients.clone()),
+        );
+        let own = &self.recipients()? - &listed;
+        let file = self.file(RECIPIENTS).display().to_string();
+        for (keys, source) in [(&listed, "spec.backup.recipients"), (&own, &file)] {
+            for key in keys {
+                context.say(
+                    &self.cluster,
+                    &format!("its keys are encrypted for {key}, from {source}"),
+                );
+            }
+        }
+        Ok(!own.is_empty())
     }
 
     /// Stores the operator's present kubeconfig and its copy of the keys.
     pub(crate) async fn refresh(
         &self,
+        context: &Context,
         client: &Client,
         name: &str,
         namespace: &str,
@@ -231,9 +281,15 @@ impl State {
         if !is_current(&keys, &admin, &secrets, name).await? {
             return Err(Wait::For("the operator's copy of the keys".to_owned()));
         }
+        let admin = admin
+            .with_servers(&object)
+            .in_working_order(context, &object)
+            .await;
         self.keep(&copy, &admin, &object)
             .map_err(|error| Wait::Failed(super::told(&*error)))?;
-        if version > 0 {
+        if version > 0
+            && object.annotations().get(ANNOTATION_KEYS_SAVED) != Some(&version.to_string())
+        {
             let saved = Patch::Merge(
                 json!({"metadata": {"annotations": {ANNOTATION_KEYS_SAVED: version.to_string()}}}),
             );
@@ -248,12 +304,13 @@ impl State {
         let metadata = json!({"name": copy.name_any(), "labels": copy.labels()});
         let copy =
             json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": copy.data});
+        self.leave_recipients_to(object)?;
         let mut recipients = self.recipients()?;
         recipients.extend(of_backups(object));
         let sealed = backup::seal(to_yaml(&copy)?.as_bytes(), &Vec::from_iter(recipients));
         let unusable = |error| format!("{}: {error}", self.file(RECIPIENTS).display());
         self.write(KEYS, &sealed.map_err(unusable)?)?;
-        self.note_delivery(&admin.with_servers(object))?;
+        self.note_delivery(admin)?;
         // In one step: half a folder would be taken for keys that are lost.
         let (pki, aside) = (self.file(PKI), self.file(".gone-pki"));
         if pki.exists() {

@@ -151,6 +151,20 @@ fn add<K: Resource>(saved: &mut Vec<K>, given: impl Iterator<Item = K>) {
     }
 }
 
+/// The objects in a capsule.
+pub(crate) fn objects(capsule: &Capsule) -> Manifest {
+    let mut manifest = Manifest {
+        node_pools: capsule.node_pools.clone(),
+        ..Manifest::default()
+    };
+    match capsule.owner.clone() {
+        Owner::ControlPlane(object) => manifest.control_planes.push(*object),
+        Owner::EtcdCluster(object) => manifest.etcd_clusters.push(*object),
+    }
+    add_references(&mut manifest, capsule);
+    manifest
+}
+
 /// Adds what the specs in a capsule refer to, where a manifest lacks it.
 pub(crate) fn add_references(manifest: &mut Manifest, capsule: &Capsule) {
     for secret in &capsule.user_secrets {

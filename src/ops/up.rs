@@ -2,15 +2,13 @@
 //!
 //! No temporary cluster is needed. `founding` renders the machines from keys in a folder, as `seedbed render` does, and hands these
 //! to the operator as the copy from which it takes back a running cluster. `preflight` checks machines before that, and
-//! `attempt` lets a founding that has failed start over. `review` compares a manifest with a cluster that runs, and
-//! `repairs` mends what its operator cannot.
+//! `attempt` lets a founding that has failed start over. `repairs` mends what the operator of a running cluster cannot.
 
 mod attempt;
 mod founding;
 mod inputs;
 mod preflight;
 mod repairs;
-mod review;
 
 use std::collections::BTreeSet;
 
@@ -24,18 +22,19 @@ use self::founding::Founding;
 use self::preflight::Preflight;
 use self::repairs::Repairs;
 use super::access::Access;
-use super::apply::{self, Effect};
+use super::apply;
 use super::cluster::Cluster;
 use super::identity::Recipient;
 use super::manifest::Manifest;
 use super::objects::{self, Objects};
 use super::operator::{Installed, Operator, RELEASE};
+use super::review::{Change, Review};
 use super::seed::Run;
 use super::site::Site;
 use super::state::KEYS;
 use super::steps::{self, Step};
 use super::{Result, told};
-use super::{completion, full_etcd};
+use super::{completion, full_etcd, rotate};
 use crate::crd::{self, NodePool, RolloutStrategy};
 use crate::deliver::{self, Delivery, Host, Options, Program, Target};
 use crate::domain::{CaKeyPlacement, ControlPlane};
@@ -47,6 +46,8 @@ pub(crate) struct Request<'a> {
     pub options: &'a Options,
     pub run: Run,
     pub has_agreed: bool,
+    /// Gets the review before anybody is asked.
+    pub show: &'a dyn Fn(&str) -> Result<()>,
 }
 
 struct Up<'a> {
@@ -159,7 +160,7 @@ impl Up<'_> {
             self.run(vec![
                 Step::new("define the kinds", operator.prepare(&cluster, &site.state))
                     .only_if(is_due),
-                Step::new("apply the manifest", cluster.apply_manifest(&site.manifest)),
+                Step::new("apply the manifest", site.apply(&cluster, &site.manifest)),
                 Step::new("hand over the keys", founding.hand_over(&cluster)),
                 Step::new("install the operator", operator.install(&cluster)).only_if(is_due),
             ])
@@ -185,24 +186,25 @@ impl Up<'_> {
             Step::new("repair the machines", repairs.services()).preview(preview),
         ])
         .await?;
-        let (stored, pools) = self.stored(cluster).await?;
+        let (stored, _) = self.stored(cluster).await?;
         let stored = stored.as_ref();
         let operator = self.operator.of_running(stored);
         let installed = operator.installed(cluster).await?;
         let is_outdated = installed == Installed::Outdated;
-        let review = stored
-            .map(|it| review::review(&site.manifest, it, &pools))
-            .unwrap_or_default();
+        let review = site.review(&match stored {
+            Some(_) => site.change(cluster, &site.manifest).await?,
+            None => Change::offline(Manifest::default(), &site.manifest),
+        });
         let check = async |run| {
-            self.try_manifest(cluster, installed, run).await?;
-            self.check(&preflight, &review.added, run).await?;
-            for name in &review.removed {
-                site.context.say(
-                    name,
-                    "is no longer in the manifest, so the cluster drains and removes it",
-                );
+            (self.request.show)(&match (run, review.is_empty()) {
+                (Run::Dry, true) => "The manifest changes nothing in the cluster.\n".to_owned(),
+                _ => review.to_string(),
+            })?;
+            if let Some(why) = &review.held {
+                return Err(format!("nothing was changed: {why}").into());
             }
-            Result::<_>::Ok(())
+            self.try_manifest(cluster, installed, run).await?;
+            self.check(&preflight, &review.machines.added, run).await
         };
         let restore = async |run| {
             repairs.images(self.program, installed, run).await?;
@@ -210,7 +212,7 @@ impl Up<'_> {
         };
         let mut steps = vec![
             Step::new("check the manifest", check(Run::Real)).preview(check(Run::Dry)),
-            Step::new("get approval", async { self.approve(&review.removed) }),
+            Step::new("get approval", async { self.approve(&review, stored) }),
             Step::new("make room in etcd", full_etcd::make_room(site, cluster)),
             Step::new("restore images and Nodes", restore(Run::Real)).preview(restore(Run::Dry)),
             Step::new("bring the image", self.bring_image(installed, stored)),
@@ -218,7 +220,7 @@ impl Up<'_> {
             Step::new("define the kinds", operator.prepare(cluster, &site.state))
                 .only_if(is_outdated),
             Step::new("install the operator", operator.install(cluster)).only_if(is_outdated),
-            Step::new("apply the manifest", cluster.apply_manifest(&site.manifest))
+            Step::new("apply the manifest", site.apply(cluster, &site.manifest))
                 .preview(self.describe(cluster, installed)),
         ];
         steps.extend(self.last_steps(cluster, BTreeSet::new()));
@@ -229,15 +231,21 @@ impl Up<'_> {
         self.run(steps).await
     }
 
-    /// Asks before machines are `removed`, and then notes who may open the keys.
-    fn approve(&self, removed: &BTreeSet<String>) -> Result<()> {
+    /// Asks if the review has marks, and then notes who may open the keys.
+    fn approve(&self, review: &Review, stored: Option<&crd::ControlPlane>) -> Result<()> {
         let Self { site, request, .. } = self;
-        let names = Vec::from_iter(removed.iter().cloned()).join(", ");
-        let question = format!("Remove {names} from {}?", site.name());
-        site.context
-            .confirm_if_attended(&question, request.has_agreed || removed.is_empty())?;
+        if let Some(question) = review.question(site.name()) {
+            site.context
+                .confirm_if_attended(&question, request.has_agreed)?;
+        }
         site.state
-            .add_recipients(&site.context, request.recipients, &site.manifest)
+            .add_recipients(&site.context, request.recipients, &site.manifest)?;
+        let Some(stored) = stored else { return Ok(()) };
+        site.state.leave_recipients_to(stored)?;
+        if stored.status.as_ref().and_then(rotate::under_way).is_some() {
+            site.state.show_recipients(&site.context, site.object())?;
+        }
+        Ok(())
     }
 
     /// Gives the operator the endpoint and the replicas that fit the cluster as it is now.
@@ -255,13 +263,6 @@ impl Up<'_> {
         founders: BTreeSet<String>,
     ) -> Vec<Step<'s>> {
         let site = self.site;
-        let save = move || {
-            cluster.wait(site.name(), async move |client| {
-                site.state
-                    .refresh(&client, site.name(), site.namespace())
-                    .await
-            })
-        };
         let check_protection = async move {
             if let (Some(stored), pools) = self.stored(cluster).await? {
                 let shell = Shell::of(&stored, &site.flags);
@@ -275,12 +276,12 @@ impl Up<'_> {
             Result::<_>::Ok(())
         };
         vec![
-            Step::new("save the keys", save()),
+            Step::new("save the keys", site.save(cluster)),
             Step::new(
                 "set up the other machines",
                 completion::complete(site, cluster, founders, self.request.options),
             ),
-            Step::new("save the list of members", save()),
+            Step::new("save the list of members", site.save(cluster)),
             Step::new("check the protection", check_protection),
         ]
     }
@@ -320,24 +321,9 @@ impl Up<'_> {
             .into_iter()
             .filter(|_| installed != Installed::Outdated || run == Run::Dry);
         for object in apply::contents(manifest).into_iter().chain(own) {
-            let effect = cluster
-                .wait(self.site.name(), async |client| {
-                    object.apply(client, Run::Dry).await
-                })
-                .await;
-            match (
-                effect.map_err(|why| format!("nothing was changed: {why}"))?,
-                run,
-            ) {
-                (Effect::Creates, Run::Dry) => {
-                    self.site.context.say(&object.title, "would be created")
-                }
-                (Effect::Changes, Run::Dry) => self.site.context.say(
-                    &object.title,
-                    "would be applied; seedbed plan -f FILE shows what follows from that",
-                ),
-                _ => {}
-            }
+            let tried = async |client| object.apply(client, Run::Dry).await;
+            let tried = cluster.wait(self.site.name(), tried).await;
+            tried.map_err(|why| format!("nothing was changed: {why}"))?;
         }
         Ok(())
     }

@@ -6,6 +6,8 @@ use std::collections::BTreeSet;
 use regex::{Captures, Regex};
 use serde_json::Value;
 
+use crate::ops::credentials;
+
 const REDACTED: &str = "REDACTED";
 
 /// Fields of a spec in which people can write anything.
@@ -19,24 +21,12 @@ const FREE_TEXT: [&str; 7] = [
     "value",
 ];
 
-/// Private keys, bootstrap tokens, JSON web tokens, identities of age, bearer tokens, and a URL's user and query.
-const CREDENTIALS: &str = r#"(?x)
-    -----BEGIN\ [A-Z0-9\ ]*PRIVATE\ KEY-----(?s:.*?)(?:-----END\ [A-Z0-9\ ]*-----|$)
-  | (?-u:\b)[a-z0-9]{6}\.[a-z0-9]{16}(?-u:\b)
-  | eyJ[A-Za-z0-9_-]{8,}\.[A-Za-z0-9_.-]+
-  | AGE-SECRET-KEY-[A-Z0-9-]+
-  | (?<before>Bearer\ )[A-Za-z0-9._~+/=-]{8,}
-  | (?<scheme>://)[^/\ \n"]+(?<at>@)
-  | (?<url>://[^\ \n"?@]+\?)[^\ \n"]+
-"#;
-
 /// What is compared with the removed text. Shorter words are too common.
 const WORD: &str = "[A-Za-z0-9+_-]{6,}";
 /// A word of this length may be a secret although it has no digit.
 const LONG_WORD: usize = 16;
 
 pub(super) struct Redactor {
-    credentials: Regex,
     word: Regex,
     /// Words of the removed text that may be secrets.
     removed: BTreeSet<String>,
@@ -47,7 +37,6 @@ pub(super) struct Redactor {
 impl Redactor {
     pub(super) fn new() -> Result<Self, regex::Error> {
         Ok(Self {
-            credentials: Regex::new(CREDENTIALS)?,
             word: Regex::new(WORD)?,
             removed: BTreeSet::new(),
             kept: BTreeSet::new(),
@@ -103,8 +92,7 @@ impl Redactor {
             Value::Object(fields) => fields.values_mut().for_each(|field| self.scrub(field)),
             Value::Array(items) => items.iter_mut().for_each(|item| self.scrub(item)),
             Value::String(text) => {
-                let masked = format!("${{before}}${{scheme}}${{url}}{REDACTED}${{at}}");
-                let plain = self.credentials.replace_all(text, masked);
+                let plain = credentials::replaced(text, REDACTED);
                 let clean = self.word.replace_all(&plain, |found: &Captures<'_>| {
                     let is_cut = plain[found.get_match().end()..].starts_with(['…', '"']);
                     let word = &found[0];

@@ -48,10 +48,7 @@ pub(crate) async fn reach(
 
 /// Reads the objects of `new` that exist, and adds to `new` what it leaves as it is.
 pub(crate) async fn read(client: &Client, new: &mut Manifest) -> Result<Manifest, SeedError> {
-    let seed = Seed {
-        client: client.clone(),
-        namespace: new.namespace().unwrap_or_default(),
-    };
+    let seed = Seed::of(client, new);
     let wanted = new.names();
     let mut old = Manifest {
         control_planes: seed.list(&wanted).await?,
@@ -65,12 +62,31 @@ pub(crate) async fn read(client: &Client, new: &mut Manifest) -> Result<Manifest
     Ok(old)
 }
 
+/// Adds the Secrets and ConfigMaps of `new` that no spec takes content from. Those that the user may not read leave both sides.
+pub(crate) async fn add_unreferenced(
+    client: &Client,
+    old: &mut Manifest,
+    new: &mut Manifest,
+) -> Result<(), SeedError> {
+    let seed = Seed::of(client, new);
+    seed.add_rest(&mut old.secrets, &mut new.secrets).await?;
+    seed.add_rest(&mut old.config_maps, &mut new.config_maps)
+        .await
+}
+
 struct Seed {
     client: Client,
     namespace: String,
 }
 
 impl Seed {
+    fn of(client: &Client, manifest: &Manifest) -> Self {
+        Self {
+            client: client.clone(),
+            namespace: manifest.namespace().unwrap_or_default(),
+        }
+    }
+
     fn api<K>(&self) -> Api<K>
     where
         K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
@@ -120,6 +136,27 @@ impl Seed {
                 ContentKind::ConfigMap => {
                     let (old, new) = (&mut old.config_maps, &mut new.config_maps);
                     self.add(name, old, new).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn add_rest<K>(
+        &self,
+        old: &mut BTreeMap<String, K>,
+        new: &mut BTreeMap<String, K>,
+    ) -> Result<(), SeedError>
+    where
+        K: Resource<Scope = NamespaceResourceScope, DynamicType = ()> + Foreign,
+    {
+        for name in Vec::from_iter(new.keys().filter(|it| !old.contains_key(*it)).cloned()) {
+            match get_opt(&self.api::<K>(), &name).await {
+                Ok(found) => old.extend(found.map(|found| (name, found))),
+                Err(kube::Error::Api(status)) if status.code == 403 => drop(new.remove(&name)),
+                Err(error) => {
+                    let (what, why) = (format!("{} {name:?}", K::kind(&())), reason(&error));
+                    return Err(SeedError::Read { what, why });
                 }
             }
         }
