@@ -2,26 +2,33 @@
 
 use std::error::Error;
 use std::io::Write;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
 use kube::Api;
 
+use super::args::SiteArgs;
 use super::seed;
 use crate::context::Context;
 use crate::crd::ControlPlane;
 use crate::domain::{parse_go_duration, show};
 use crate::ops::access::{Access, data, signer};
+use crate::ops::argument;
+use crate::ops::state::KUBECONFIG;
 use crate::pki::issue::issue_user;
 use crate::pki::{Ca, secret_names};
 
 /// Bounds of `--ttl`.
 const TTL: [Duration; 2] = [Duration::from_secs(60), Duration::from_secs(8760 * 3600)];
 
-/// Print a kubeconfig for the cluster of a ControlPlane.
+/// Print a kubeconfig for the cluster of a ControlPlane, or refresh a state directory.
 ///
 /// Without --user, it is that of the administrators. With it, a new certificate is signed with the cluster's CA, as by `kubeadm
 /// kubeconfig user`. Only `seedbed rotate` revokes certificates, so keep --ttl short. A new user has no permissions until you bind a role.
+///
+/// With --file, it saves the present kubeconfig and keys.age in the state directory instead, and does not apply the manifest. That
+/// also works if the kubeconfig is lost, expired or revoked.
 #[derive(Args)]
 pub(super) struct Kubeconfig {
     /// Name of a ControlPlane. Default: the only cluster.
@@ -42,6 +49,17 @@ pub(super) struct Kubeconfig {
     /// Namespace. Default: the current context's, or else the only one that fits.
     #[arg(short, long)]
     namespace: Option<String>,
+
+    /// Manifest of a cluster that manages itself. Can be given several times.
+    #[arg(short, long = "file", value_name = "FILE", conflicts_with_all = ["name", "namespace", "user"])]
+    files: Vec<PathBuf>,
+
+    /// With --file: the identity that opens keys.age or a backup. Default: ~/.config/seedbed/identity.txt.
+    #[arg(long, value_name = "FILE", requires = "files")]
+    identity: Option<PathBuf>,
+
+    #[command(flatten)]
+    site: SiteArgs,
 }
 
 fn subject(text: &str) -> Result<String, &'static str> {
@@ -62,6 +80,16 @@ pub(super) async fn kubeconfig(
     args: Kubeconfig,
     out: &mut impl Write,
 ) -> Result<(), Box<dyn Error>> {
+    if !args.files.is_empty() {
+        let site = args.site.open(context, &args.files, args.identity)?;
+        Box::pin(site.refresh()).await?;
+        let path = std::path::absolute(site.state.file(KUBECONFIG))?;
+        let (state, path) = (site.state.path().display(), argument(&path));
+        return Ok(write!(
+            out,
+            "{state} has the present kubeconfig and keys.age.\n\n  export KUBECONFIG={path}\n"
+        )?);
+    }
     let (client, namespace, name) =
         seed::choose(context, args.name.as_deref(), args.namespace.as_deref()).await?;
     let object = seed::find::<ControlPlane>(&client, &namespace, &name).await?;
@@ -70,7 +98,8 @@ pub(super) async fn kubeconfig(
         format!("there is no ControlPlane {name} in namespace {namespace:?}; give --namespace to look in another one")
     })?;
     let api = Api::namespaced(client, &namespace);
-    let mut access = Access::read(&api, &name).await?;
+    let access = Access::read(&api, &name).await?;
+    let mut access = access.in_working_order(context, &object).await;
     if let Some(user) = args.user {
         let name = secret_names::ca(&name, Ca::Cluster);
         let signer = signer(&name, &data(&api, &name).await?)?;

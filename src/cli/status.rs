@@ -13,6 +13,8 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 use kube::ResourceExt;
 use serde_json::{Value, json};
@@ -32,9 +34,10 @@ use crate::ops::plan;
 use crate::ops::rescue::{self, outage::Rows};
 use crate::ops::site::Site;
 use crate::ops::state::State;
+use crate::pki::{valid_since, valid_until};
 use crate::report::Outcome;
 use crate::report::diagnosis::{Cause, Finding, Shell, of_api_servers, of_restore};
-use crate::report::probes::Operator;
+use crate::report::probes::{Local, Operator};
 
 pub use crate::report::control_plane::summary as verdict;
 pub use crate::report::view::{View, expected_secrets};
@@ -107,7 +110,27 @@ pub(super) fn reader(
     let mut reader = Reader::new(context, reached.client(context)?);
     reader.tries_endpoint = reached.is_fallback;
     state.inspect(|state| state.add_to(&mut reader.flags));
+    let user = &reached.config.auth_info;
+    let embedded = user
+        .client_certificate_data
+        .as_ref()
+        .and_then(|data| STANDARD.decode(data).ok());
+    let certificate = embedded.or_else(|| std::fs::read(user.client_certificate.as_ref()?).ok());
+    reader.local = local(&certificate.unwrap_or_default(), state);
     Ok(reader)
+}
+
+/// `certificate` is the user's, in PEM.
+fn local(certificate: &[u8], state: Option<&State>) -> Local {
+    let validity = valid_until(certificate).and_then(|end| {
+        let last_moment = end.checked_sub(Duration::from_secs(1)).ok()?;
+        Some([valid_since(certificate, last_moment)?, end])
+    });
+    Local {
+        validity,
+        has_state: state.is_some(),
+        has_unused_restore: state.is_some_and(rescue::is_left_over),
+    }
 }
 
 async fn of_kubeconfig(context: &Context, args: &Status) -> Result<Answer, Box<dyn Error>> {
@@ -165,7 +188,15 @@ async fn of_site(site: &Site) -> Result<Answer, Box<dyn Error>> {
     if let Ok(client) = ready
         && rescue::under_way(&site.state).is_none()
     {
-        let answer = Box::pin(over_ssh(site, &cluster, &cluster.reader(client))).await;
+        let saved = site
+            .state
+            .kubeconfig()
+            .map(|it| it.identity.certificate_pem);
+        let reader = Reader {
+            local: local(saved.unwrap_or_default().as_bytes(), Some(&site.state)),
+            ..cluster.reader(client)
+        };
+        let answer = Box::pin(over_ssh(site, &cluster, &reader)).await;
         // An API server still says that it is ready for some seconds after etcd has lost its quorum.
         if answer.is_ok() || cluster.ready().await.is_ok() {
             return answer;

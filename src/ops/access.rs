@@ -1,6 +1,7 @@
 //! Credentials for the API of a cluster.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -8,11 +9,16 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
 use secrecy::ExposeSecret;
 
+use crate::context::Context;
+use crate::controllers::Server;
 use crate::crd::{ControlPlane, Machine};
 use crate::domain::HostPort;
 use crate::manifests::{self, KubeconfigCa, KubeconfigClient};
 use crate::pki::state::{self, SecretData};
 use crate::pki::{KeyPair, secret_names};
+use crate::report::view::{api_address, stand_ins};
+use crate::resolve::control_plane::endpoint::{Endpoints, for_people};
+use crate::workload::readyz;
 
 /// What a kubeconfig of Seedbed has. Nothing else is taken from a Secret, whose writer could make kubectl run a program.
 #[derive(Clone)]
@@ -75,10 +81,7 @@ impl Access {
     /// With a context for each server, which commands try when the endpoint fails.
     pub(crate) fn with_servers(&self, object: &ControlPlane) -> Self {
         let other = |machine: &Machine| {
-            let at = SocketAddr::new(
-                machine.address.parse().ok()?,
-                machine.bind_port.unwrap_or(6443).try_into().ok()?,
-            );
+            let at = api_address(machine)?;
             Some((
                 format!("{}-{}", self.cluster, machine.name),
                 format!("https://{at}"),
@@ -90,15 +93,49 @@ impl Access {
         }
     }
 
+    /// The same with a server that stands in for the endpoint, if that does not answer.
+    pub(crate) async fn in_working_order(
+        mut self,
+        context: &Context,
+        object: &ControlPlane,
+    ) -> Self {
+        let others = stand_ins(object);
+        let endpoint = (!others.is_empty()).then(|| for_people(&Endpoints::of(object).published));
+        for at in endpoint
+            .into_iter()
+            .chain(others.into_iter().map(host_port))
+        {
+            if self.is_ready(context, &at).await {
+                self.server = format!("https://{at}");
+                break;
+            }
+        }
+        self
+    }
+
+    async fn is_ready(&self, context: &Context, at: &HostPort) -> bool {
+        let server = Server {
+            at,
+            name: None,
+            ca_pem: &self.ca_pem,
+            identity: &self.identity,
+            namespace: "",
+        };
+        match context
+            .connector
+            .dialer()
+            .client(&server, Arc::new(|| true))
+        {
+            Ok(client) => readyz(&client).await.is_ready(),
+            Err(_) => false,
+        }
+    }
+
     /// The servers that the cluster had when this was saved.
     pub(crate) fn servers(&self) -> impl Iterator<Item = HostPort> {
-        self.others.iter().filter_map(|(_, url)| {
-            let address: SocketAddr = url.strip_prefix("https://")?.parse().ok()?;
-            Some(HostPort {
-                host: address.ip().to_string(),
-                port: address.port(),
-            })
-        })
+        self.others
+            .iter()
+            .filter_map(|(_, url)| Some(host_port(url.strip_prefix("https://")?.parse().ok()?)))
     }
 
     pub(crate) fn text(&self) -> Result<String, manifests::ManifestError> {
@@ -110,6 +147,13 @@ impl Access {
             client: KubeconfigClient::Embedded(&self.identity),
         };
         manifests::kubeconfig_with(&parts, &self.others)
+    }
+}
+
+fn host_port(address: SocketAddr) -> HostPort {
+    HostPort {
+        host: address.ip().to_string(),
+        port: address.port(),
     }
 }
 

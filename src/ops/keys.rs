@@ -27,6 +27,8 @@ const VALIDITY: Duration = Duration::from_hours(4);
 pub(crate) struct Keys {
     /// Where they are from, for people.
     pub source: String,
+    /// Machines trust new keys that this copy lacks. They still accept these.
+    pub is_behind: bool,
     cluster: String,
     secrets: BTreeMap<String, Secret>,
     ledger: Option<String>,
@@ -42,6 +44,7 @@ impl Keys {
     ) -> Self {
         Self {
             source,
+            is_behind: false,
             cluster: cluster.to_owned(),
             secrets: secrets
                 .into_iter()
@@ -97,6 +100,18 @@ impl Keys {
             }
         }
         Ok(!is_ahead(steps, &self.steps()))
+    }
+
+    /// Whether machines with these `steps` accept this copy's credentials. The first step of a rotation only adds trust, and no client
+    /// needs the encryption key.
+    pub(crate) fn are_accepted(&self, steps: &Steps) -> bool {
+        let own = self.steps();
+        let mut keys = Key::ALL.into_iter().filter(|key| *key != Key::Encryption);
+        keys.all(|key| {
+            let [theirs, own] =
+                [steps, &own].map(|all| all.get(key.as_str()).copied().unwrap_or(0));
+            theirs <= own + 1
+        })
     }
 
     /// Takes those keys from another copy that are newer there. Returns whether there were any.

@@ -18,7 +18,7 @@ use crate::crd::{ControlPlane, EtcdCluster, NodePool};
 use crate::kube_ext::guarded::Guarded;
 use crate::objects::{kept, names};
 use crate::report::diagnosis::{Facts, Finding, Flags, diagnose};
-use crate::report::probes::{Operator, Probes, Refusal};
+use crate::report::probes::{Local, Operator, Probes, Refusal};
 use crate::report::view::{View, expected_secrets};
 
 /// One control plane.
@@ -94,6 +94,7 @@ pub(crate) struct Reader {
     pub flags: Flags,
     /// The client has not come through the endpoint, so that has yet to be tried.
     pub tries_endpoint: bool,
+    pub local: Local,
 }
 
 impl Reader {
@@ -108,6 +109,7 @@ impl Reader {
             context: context.clone(),
             flags,
             tries_endpoint: false,
+            local: Local::default(),
         }
     }
 
@@ -125,6 +127,7 @@ impl Reader {
             }
             return;
         }
+        probes.local = self.local.clone();
         let dialer = self.context.connector.dialer();
         (
             probes.refusal,

@@ -19,6 +19,7 @@ use crate::crd::{AgentStatus, ControlPlane, NodePool};
 use crate::deliver::{Host, Session};
 use crate::domain::{HostPort, untrusted};
 use crate::kube_ext::call::within;
+use crate::report::view::stand_ins;
 use crate::resolve::control_plane::endpoint::{Endpoints, for_people};
 use crate::runtime::clock::Clock;
 use crate::workload::{is_node_ready, readyz};
@@ -279,6 +280,18 @@ impl<'a> Proof<'a> {
                     Wait::Blocked(format!("a write through {endpoint} fails: {why}"))
                 });
             }
+        }
+        if let Some(other) = stand_ins(object).first() {
+            let text = format!(
+                "warning: spec.endpoint.host {} is no server of this cluster, and does not answer; change it to {}. Until then, \
+                 the state directory's kubeconfig uses another server",
+                endpoint.host,
+                other.ip()
+            );
+            self.site.context.say(self.site.name(), &text);
+            return write(&self.cluster.ready().await?)
+                .await
+                .map_err(|why| Wait::Blocked(format!("a write fails: {why}")));
         }
         Err(Wait::For(format!(
             "the endpoint {endpoint} to answer; check spec.endpoint and what serves it"

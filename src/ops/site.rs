@@ -5,14 +5,18 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use kube::ResourceExt;
+use serde::de::DeserializeOwned;
 
 use super::access::Access;
+use super::apply::Unnoted;
 use super::cluster::{Cluster, NoApi};
 use super::inventory::Inventory;
 use super::keys::Keys;
 use super::manifest::Manifest;
+use super::review::{Change, Review, Seen};
 use super::source::Source;
 use super::state::{KEYS, KUBECONFIG, State};
+use super::wait::Wait;
 use super::{Result, backups, identity, network, objects, stored};
 use crate::backup::{Identities, LATEST, Store};
 use crate::context::Context;
@@ -160,48 +164,47 @@ impl Site {
         if steps.is_empty() && keys.is_rotating() {
             steps = self.steps(&self.hosts).await;
         }
-        if !keys.advance(&steps)? {
-            let source = keys.source.clone();
-            let old = |why| {
-                format!(
-                    "{source} is older than the cluster's keys, and {why}; give the state directory that seedbed rotate has written as --state"
-                )
-            };
-            let newest = Source::open(self, Some(&keys), None, LATEST).await;
-            keys.take_newer(
-                &newest
-                    .map_err(|error| old(format!("there is no backup with them: {error}")))?
-                    .keys(self),
-            );
-            keys.advance(&steps)?
-                .then_some(())
-                .ok_or_else(|| old("so is the newest backup".to_owned()))?;
+        if keys.advance(&steps)? {
+            return Ok(keys);
+        }
+        let why = match Source::open(self, Some(&keys), None, LATEST).await {
+            Ok(newest) => {
+                keys.take_newer(&newest.keys(self));
+                "so is the newest backup".to_owned()
+            }
+            Err(error) => format!("there is no backup with them: {error}"),
+        };
+        keys.is_behind = !keys.advance(&steps)?;
+        if keys.is_behind && !keys.are_accepted(&steps) {
+            return Err(format!(
+                "{} is older than the cluster's keys, and {why}; give a state directory that was refreshed after the rotation as --state",
+                keys.source
+            )
+            .into());
         }
         Ok(keys)
     }
 
     /// The highest step of each key on those of the `hosts` that answer.
-    async fn steps(&self, hosts: &[Host]) -> Steps {
+    pub(crate) async fn steps(&self, hosts: &[Host]) -> Steps {
         self.ssh.connect_all(hosts.iter()).await;
-        let read = async |host: &Host| {
-            let session = self.ssh.connected(&host.destination)?;
-            let lines = session
-                .run(
-                    r#"[ ! -e "$1" ] || { cat "$1"; echo; }"#,
-                    &[keys::PATH],
-                    &[],
-                )
-                .await;
-            serde_json::from_str::<keys::Keys>(&lines.ok()?.concat()).ok()
-        };
-        let found = futures::future::join_all(hosts.iter().map(read)).await;
-        let mut all: Vec<_> = found
-            .into_iter()
-            .flatten()
-            .flat_map(|it| it.steps)
-            .collect();
+        let found = self.read_on::<keys::Keys>(hosts, keys::PATH).await;
+        let mut all = Vec::from_iter(found.into_iter().flat_map(|it| it.steps));
         all.sort();
         all.into_iter().collect()
+    }
+
+    /// What a file of JSON has on those of the `hosts` that are connected, and have it.
+    pub(crate) async fn read_on<T: DeserializeOwned>(&self, hosts: &[Host], path: &str) -> Vec<T> {
+        let read = async |host: &Host| {
+            let (session, script) = (
+                self.ssh.connected(&host.destination)?,
+                r#"[ ! -e "$1" ] || { cat "$1"; echo; }"#,
+            );
+            serde_json::from_str(&session.run(script, &[path], &[]).await.ok()?.concat()).ok()
+        };
+        let found = futures::future::join_all(hosts.iter().map(read)).await;
+        found.into_iter().flatten().collect()
     }
 
     /// The keys in the state directory, or else in the newest backup.
@@ -258,6 +261,71 @@ impl Site {
             cluster = self.cluster(&access).await?;
         }
         Ok((access, cluster))
+    }
+
+    /// What applying this `manifest` would change.
+    pub(crate) async fn change(
+        &self,
+        cluster: &Cluster<'_>,
+        manifest: &Manifest,
+    ) -> Result<Change> {
+        let read = async |client| {
+            let read = Box::pin(Change::read(&client, manifest, Unnoted::Stay)).await;
+            read.map_err(|error| Wait::Because(error.to_string()))
+        };
+        Ok(cluster.wait(self.name(), read).await?)
+    }
+
+    /// The same for people. It marks what undoes a change since the last apply from this directory.
+    pub(crate) fn review(&self, change: &Change) -> Review {
+        let seen = self.state.seen();
+        let seen = seen.unwrap_or_else(|| Seen::last_applied(&change.old));
+        change.review_with_rollouts(&seen, self.context.clock.now())
+    }
+
+    /// Applies a `manifest`, and notes what the cluster has then.
+    pub(crate) async fn apply(&self, cluster: &Cluster<'_>, manifest: &Manifest) -> Result<()> {
+        cluster.apply_manifest(manifest).await?;
+        self.state
+            .note_seen(&Seen::of(&self.change(cluster, manifest).await?.new))
+    }
+
+    /// Brings the state directory up to date, or makes it. The manifest is not applied, so it counts as no look at the cluster.
+    pub(crate) async fn refresh(&self) -> Result<()> {
+        let (_, cluster) = self.connect().await?;
+        let change = self.change(&cluster, &self.manifest).await?;
+        let stored = change.old.control_planes.first();
+        let stored = stored.ok_or_else(|| {
+            format!(
+                "the cluster has no ControlPlane {}; run seedbed up",
+                self.name()
+            )
+        })?;
+        self.state.lock()?;
+        self.state.note_flags(&self.flags)?;
+        self.state.add_recipients(&self.context, &[], &change.old)?;
+        self.state.show_recipients(&self.context, stored)?;
+        if self.state.seen().is_none() {
+            // Wherever the cluster differs from this manifest, somebody else has changed it.
+            self.state.note_seen(&Seen::of(&change.new))?;
+        }
+        if !change.review(&Seen::default()).is_empty() {
+            let text =
+                "warning: the manifest differs from the cluster; seedbed up --check shows how";
+            self.context.say(self.name(), text);
+        }
+        self.save(&cluster).await
+    }
+
+    /// Refreshes the kubeconfig and `keys.age`.
+    pub(crate) async fn save(&self, cluster: &Cluster<'_>) -> Result<()> {
+        let (name, namespace) = (self.name(), self.namespace());
+        let save = async |client| {
+            self.state
+                .refresh(&self.context, &client, name, namespace)
+                .await
+        };
+        Ok(cluster.wait(name, save).await?)
     }
 
     /// The ways to its API, whether or not that is up.

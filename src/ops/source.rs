@@ -76,6 +76,13 @@ impl Source {
         Err(failure.into())
     }
 
+    /// Takes the keys that are newer in this backup, or in the newest one beside it. Returns whether there were any.
+    pub(crate) async fn add_newer_keys(&self, site: &Site, keys: &mut Keys) -> bool {
+        let newest = Self::open(site, Some(keys), self.directory.as_deref(), LATEST).await;
+        let has_newest = newest.is_ok_and(|newest| keys.take_newer(&newest.keys(site)));
+        keys.take_newer(&self.keys(site)) || has_newest
+    }
+
     pub(crate) fn keys(&self, site: &Site) -> Keys {
         Keys::of_capsule(
             format!("backup {}", self.manifest.name),

@@ -26,6 +26,18 @@ pub struct Probes {
     pub symptoms: Vec<(String, Symptom)>,
     /// A command has waited for too long, so a planned change no longer excuses anything.
     pub is_overdue: bool,
+    pub local: Local,
+}
+
+/// What the user has on their own computer.
+#[derive(Clone, Default)]
+pub struct Local {
+    /// The start and the end of the certificate in their kubeconfig.
+    pub validity: Option<[Timestamp; 2]>,
+    /// That kubeconfig is in a state directory.
+    pub has_state: bool,
+    /// A restore was interrupted there before it changed anything.
+    pub has_unused_restore: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]

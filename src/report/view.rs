@@ -1,6 +1,7 @@
 //! The objects of one control plane, as a command has read them.
 
 use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -12,12 +13,13 @@ use super::{Phase, phase};
 use crate::conditions::{Conditions, Reason};
 use crate::controllers::backups::set_condition;
 use crate::crd::{
-    BackupStatus, ControlPlane, ControlPlaneStatus, EtcdCluster, EtcdClusterStatus, MachineStatus,
-    MemberStatus, PlannedMachine, RolloutPhase, RolloutPlan, RolloutStatus, RolloutStep,
-    RolloutStrategy, RotationPhase, RotationStatus,
+    BackupStatus, ControlPlane, ControlPlaneStatus, EtcdCluster, EtcdClusterStatus, Machine,
+    MachineStatus, MemberStatus, PlannedMachine, RolloutPhase, RolloutPlan, RolloutStatus,
+    RolloutStep, RolloutStrategy, RotationPhase, RotationStatus,
 };
 use crate::domain::NodeName;
 use crate::pki::secret_names::{self, PkiSecret};
+use crate::resolve::control_plane::endpoint::Endpoints;
 use crate::rollout::PlanStep;
 
 /// Everything that is shown of one control plane.
@@ -163,6 +165,30 @@ pub fn next_kubelet(planned: &PlannedMachine) -> Option<String> {
 }
 
 /// What a phase of a rotation means, for people.
+/// With node-local forwarding, the endpoint's host is only for people. It is often a server's address, and stays in the spec when
+/// that server is replaced. If it may be such an address, these serving API servers can stand in for it. A name has none,
+/// because its owner can point it elsewhere.
+pub(crate) fn stand_ins(object: &ControlPlane) -> Vec<SocketAddr> {
+    let endpoint = Endpoints::of(object).published;
+    let rows = || object.status.iter().flat_map(|status| &status.machines);
+    let serving =
+        object.spec.machines.iter().filter(|machine| {
+            rows().any(|row| row.name == machine.name && row.spare != Some(true))
+        });
+    let serving = Vec::from_iter(serving.filter_map(api_address));
+    match endpoint.host.parse::<IpAddr>() {
+        Ok(host) if endpoint.node_local.is_some() && serving.iter().all(|it| it.ip() != host) => {
+            serving
+        }
+        _ => Vec::new(),
+    }
+}
+
+pub(crate) fn api_address(machine: &Machine) -> Option<SocketAddr> {
+    let port = machine.bind_port.unwrap_or(6443).try_into().ok()?;
+    Some(SocketAddr::new(machine.address.parse().ok()?, port))
+}
+
 pub fn rotation_step(phase: RotationPhase) -> &'static str {
     match phase {
         RotationPhase::Refused => "the rotation is refused",

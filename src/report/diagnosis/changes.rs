@@ -214,7 +214,13 @@ pub(super) fn of_rotation(facts: &Facts<'_>) -> Option<Finding> {
             None,
         ),
         _ if rotation.hash.is_some() => {
-            new(Cause::AwaitingApproval).advise("approve the next step", facts.shell.rotate())
+            // Without these, the command would go on to replace all keys.
+            let keys = rotation
+                .keys
+                .iter()
+                .map(|key| format!(" --key {}", key.as_str()));
+            let command = facts.shell.rotate() + &String::from_iter(keys);
+            new(Cause::AwaitingApproval).advise("approve the next step", command)
         }
         _ => new(Cause::Rotating),
     })

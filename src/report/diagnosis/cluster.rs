@@ -10,6 +10,7 @@ use crate::conditions::{ETCD_HEALTHY, PAUSED, RECONCILING, Reason, STALLED, true
 use crate::crd::MemberStatus;
 use crate::objects::hold::Hold;
 use crate::report::probes::{Operator, Port, Refusal};
+use crate::report::view::stand_ins;
 use crate::report::{Phase, joined, message, span, stalled};
 
 const POLICIES: &str = "validatingwebhookconfigurations,validatingadmissionpolicybindings";
@@ -95,6 +96,23 @@ pub(super) fn of_endpoint(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Option
         .iter()
         .any(|it| owner.is_some_and(|owner| owner.name == it.name) && it.state != State::Serving);
     let has_route = machines.iter().any(|it| !it.ports.is_empty());
+    if let Some(other) = stand_ins(&facts.view.control_plane)
+        .first()
+        .filter(|_| has_route)
+    {
+        let finding = Finding::new(
+            Cause::EndpointHostGone,
+            format!("{url} does not answer, and is no server of this cluster"),
+        );
+        return Some(
+            finding
+                .because(["Nodes do not depend on it, but kubeconfigs may"])
+                .advise(
+                    format!("set spec.endpoint.host to {}, and apply that", other.ip()),
+                    facts.shell.up(),
+                ),
+        );
+    }
     let served_by = match spec
         .endpoint
         .as_ref()

@@ -65,8 +65,11 @@ pub enum Cause {
     ComponentUnready,
     DnsCrowded,
     OperatorAlone,
+    EndpointHostGone,
     EndpointChanging,
     CaExpiring,
+    KubeconfigExpiring,
+    RestoreLeftOver,
     KeysNotSaved,
     Unprotected,
     // This ends by itself.

@@ -59,7 +59,10 @@ fn findings(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Vec<Finding> {
     }
     let mut found = faults::of_machines(facts, machines);
     let endpoint = cluster::of_endpoint(facts, machines);
-    if endpoint.is_some() {
+    let is_endpoint_down = endpoint
+        .as_ref()
+        .is_some_and(|it| it.cause == Cause::EndpointDown);
+    if is_endpoint_down {
         // Kubelets, kube-proxy and the network plugin use it.
         found.retain(|it| {
             !matches!(
@@ -69,7 +72,7 @@ fn findings(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Vec<Finding> {
         });
     }
     let has = |causes: &[Cause]| found.iter().any(|it| causes.contains(&it.cause));
-    let has_failing_pods = endpoint.is_some() || has(&[Cause::PodFailing, Cause::NoNetwork]);
+    let has_failing_pods = is_endpoint_down || has(&[Cause::PodFailing, Cause::NoNetwork]);
     let is_held_by_machine = has(&[
         Cause::MachineDown,
         Cause::KubeletDown,

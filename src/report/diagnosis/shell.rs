@@ -117,16 +117,27 @@ impl<'a> Shell<'a> {
         self.with_manifest("up", self.flags.identity.as_ref())
     }
 
+    /// Refreshes the state directory.
+    pub fn refresh(&self) -> Option<String> {
+        self.with_manifest("kubeconfig", self.flags.identity.as_ref())
+    }
+
+    /// Takes a backup onto this computer.
+    pub fn back_up_here(&self) -> String {
+        let command = self.with_manifest("backup now", None);
+        command.unwrap_or_else(|| self.seedbed("backup now")) + " --output offsite"
+    }
+
     pub(super) fn status_over_ssh(&self) -> Option<String> {
         self.with_manifest("status", self.flags.identity.as_ref())
     }
 
-    pub(super) fn restore(&self) -> String {
+    pub fn restore(&self) -> String {
         self.with_manifest("restore", self.flags.identity.as_ref())
             .unwrap_or_else(|| self.seedbed("restore"))
     }
 
-    pub(super) fn rotate(&self) -> String {
+    pub fn rotate(&self) -> String {
         self.with_manifest("rotate", None)
             .unwrap_or_else(|| self.seedbed("rotate"))
     }

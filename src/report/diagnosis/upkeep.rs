@@ -23,6 +23,7 @@ use crate::report::{Phase, find};
 const SHORT_VALIDITY: Duration = Duration::from_hours(120 * 24);
 /// A CA is reported in its last year, so one that was made for less than two would hardly ever be in order.
 const SHORT_CA_VALIDITY: Duration = Duration::from_hours(2 * 365 * 24);
+const KUBECONFIG_NOTICE: SignedDuration = SignedDuration::from_hours(31 * 24);
 /// How long pods may still be starting after a cluster has become ready.
 const PODS_STARTING: SignedDuration = SignedDuration::from_mins(1);
 
@@ -54,6 +55,8 @@ pub(super) fn all(facts: &Facts<'_>) -> Vec<Finding> {
         endpoint,
         of_certificates(facts),
         of_saved_keys(facts),
+        of_kubeconfig(facts),
+        of_restore(facts),
     ]
     .into_iter()
     .chain(pools)
@@ -124,7 +127,38 @@ fn of_saved_keys(facts: &Facts<'_>) -> Option<Finding> {
             Cause::KeysNotSaved,
             "keys.age is older than the cluster's keys",
         )
-        .advise("save the new keys", facts.shell.up())
+        .advise("save the new keys", facts.shell.refresh())
+    })
+}
+
+/// A certificate that was issued for hours is not worth a warning from its first minute.
+fn of_kubeconfig(facts: &Facts<'_>) -> Option<Finding> {
+    let local = &facts.probes.local;
+    let [start, end] = local.validity?;
+    let notice = KUBECONFIG_NOTICE.min(end.duration_since(start) / 3);
+    (end.duration_since(facts.view.now) <= notice).then(|| {
+        let finding = Finding::new(
+            Cause::KubeconfigExpiring,
+            format!("your kubeconfig is valid only until {end}"),
+        );
+        match local.has_state {
+            true => finding.advise("refresh it", facts.shell.refresh()),
+            false => finding.advise(
+                "have an administrator issue a new one with seedbed kubeconfig",
+                None,
+            ),
+        }
+    })
+}
+
+fn of_restore(facts: &Facts<'_>) -> Option<Finding> {
+    facts.probes.local.has_unused_restore.then(|| {
+        Finding::new(
+            Cause::RestoreLeftOver,
+            "a restore was interrupted before it stopped anything",
+        )
+        .because(["its lock keeps others from restoring, and its data takes space on a server"])
+        .advise("withdraw it", facts.shell.restore() + " --abort")
     })
 }
 
