@@ -11,7 +11,7 @@ use super::wrap::plain_for_stdout;
 use crate::context::Context;
 use crate::crd::{RestorePlan, RestoreRole};
 use crate::deliver::Options;
-use crate::ops::rescue::{self, Request};
+use crate::ops::rescue::{self, Proposal, Request};
 use crate::ops::site::Site;
 use crate::ops::{Result, argument, restore};
 use crate::report::diagnosis::Shell;
@@ -20,7 +20,7 @@ use crate::report::diagnosis::Shell;
 ///
 /// Shows a plan, and stops nothing until you agree. Without --backup, the surviving member with the newest data becomes the first
 /// member of a new etcd cluster. Old data is moved aside, and machines that still run join again. If you interrupt the command,
-/// run it again to go on.
+/// run it again: it plans and asks anew until a member has stopped, and goes on after that.
 ///
 /// With --file, for a cluster that manages itself, it needs only SSH, the state directory and your identity. It then also renews
 /// expired certificates, takes the latest backup if no member has survived, and sets up blank servers. Otherwise it uses the
@@ -56,6 +56,10 @@ pub(super) struct Restore {
     #[arg(short, long)]
     yes: bool,
 
+    /// Withdraw a restore that was interrupted before it stopped a member, and delete what it has prepared.
+    #[arg(long, requires = "files", conflicts_with_all = ["backup", "lost"])]
+    abort: bool,
+
     #[command(flatten)]
     pub site: SiteArgs,
 
@@ -68,19 +72,38 @@ pub(super) async fn restore(context: &Context, args: Restore, out: &mut impl Wri
         let site = args
             .site
             .open(context, &args.files, args.identity.clone())?;
+        if args.abort {
+            return print(
+                out,
+                match Box::pin(rescue::abort(&site)).await? {
+                    true => {
+                        "The restore is withdrawn. It has changed none of the cluster's data.\n"
+                    }
+                    false => "This state directory has no restore to withdraw.\n",
+                },
+            );
+        }
         let request = Request {
             backup: args.backup.as_deref(),
             lost: &args.lost,
             has_agreed: args.yes,
             options: &args.options,
         };
-        let show = |plan: &RestorePlan| print(out, &(described(site.name(), plan, true) + "\n"));
+        let show = |proposal: &Proposal| print(out, &proposed(site.name(), proposal));
         let done = Box::pin(rescue::restore(&site, &request, show)).await?;
         return print(out, &rescued(&site, done.as_ref()));
     }
     if args.backup.is_some() != args.identity.is_some() {
         let message = "with a separate seed, --backup and --identity need each other; for a cluster that manages itself, add -f with its manifest\n";
         clap::Error::raw(clap::error::ErrorKind::MissingRequiredArgument, message).exit();
+    }
+    let Options {
+        ignore,
+        again,
+        binary,
+    } = &args.options;
+    if args.site.ssh.is_given() || !ignore.is_empty() || *again || binary.is_some() {
+        context.say("warning", "without --file, no machine is reached over SSH, so the options for that have no effect");
     }
     let (client, namespace, name) =
         &seed::choose(context, args.name.as_deref(), args.namespace.as_deref()).await?;
@@ -106,8 +129,26 @@ fn print(out: &mut impl Write, text: &str) -> Result<()> {
     Ok(out.write_all(plain_for_stdout(text).as_bytes())?)
 }
 
-/// What to say at the end of a rescue. Without a `plan`, new certificates were enough.
-fn rescued(site: &Site, plan: Option<&RestorePlan>) -> String {
+fn proposed(cluster: &str, proposal: &Proposal) -> String {
+    let mut text = described(cluster, &proposal.plan, true) + "\n";
+    if !proposal.review.is_empty() {
+        text += &format!(
+            "\nThe manifest is applied afterwards, and changes this:\n\n{}",
+            proposal.review.to_string().trim_end()
+        );
+        text.push('\n');
+    }
+    let approved = proposal
+        .approved
+        .map(|time| format!("This restore was approved at {time}, and has not finished."));
+    for note in proposal.warnings.iter().chain(&approved) {
+        text += &format!("\n{note}\n");
+    }
+    text
+}
+
+/// What to say at the end of a rescue. `None`: new certificates were enough.
+fn rescued(site: &Site, done: Option<&Proposal>) -> String {
     let kubeconfig = site.state.file("kubeconfig");
     let kubeconfig = std::path::absolute(&kubeconfig).unwrap_or(kubeconfig);
     let mut text = format!(
@@ -115,7 +156,10 @@ fn rescued(site: &Site, plan: Option<&RestorePlan>) -> String {
         site.name(),
         argument(&kubeconfig),
     );
-    let Some(plan) = plan else {
+    let Some(Proposal {
+        plan, revives_keys, ..
+    }) = done
+    else {
         return text;
     };
     let off = plan
@@ -129,8 +173,10 @@ fn rescued(site: &Site, plan: Option<&RestorePlan>) -> String {
             .collect::<Vec<_>>()
             .join(", ")
     });
-    let up = Shell::without_api(&site.flags).up().unwrap_or_default();
+    let shell = Shell::without_api(&site.flags);
+    let up = shell.up().unwrap_or_default();
     let to_do = [
+        revives_keys.then(|| format!("Revoked keys work again. Reset the workers that have newer ones, and run {}", shell.rotate())),
         (!off.is_empty()).then(|| format!("Turn on {off} one at a time, and they join by themselves. Or replace them in the manifest, and run {up}")),
         (!former.is_empty()).then(|| format!("Erase {former} before you turn them on again.")),
         plan.source_time.as_ref().map(|time| format!("Check volumes, load balancers and credentials that have changed since {time}.")),

@@ -3,9 +3,11 @@
 //! The command gets one API server running, and the cluster's own operator does the rest. `survey` asks the machines, and
 //! `outage` passes that to the diagnosis. `renew` replaces expired certificates. `etcd` founds etcd anew with the operator's planner and
 //! the `agents`, from a survivor or a backup, on a machine that `founder` may have to set up. `hand_over` then tells
-//! the operator, and `nodes` the rest of Kubernetes. The `journal` has what a person has agreed to.
+//! the operator, and `nodes` the rest of Kubernetes. `approval` asks a person, and the `journal` has what they have agreed to.
+//! `running` keeps an old manifest or backup from taking machines back.
 
 mod agents;
+mod approval;
 mod etcd;
 mod founder;
 mod hand_over;
@@ -13,12 +15,14 @@ mod journal;
 mod nodes;
 pub(crate) mod outage;
 mod renew;
+mod running;
 mod survey;
 mod versions;
 
 use std::cell::OnceCell;
 use std::time::Duration;
 
+pub(crate) use self::approval::Proposal;
 use self::hand_over::HandOver;
 use self::journal::Journal;
 use self::outage::Rows;
@@ -33,8 +37,8 @@ use super::steps::{self, Step};
 use super::wait::{Wait, Waiter};
 use super::{Result, full_etcd};
 use crate::backup::LATEST;
-use crate::crd::RestorePlan;
 use crate::deliver::Options;
+use crate::domain::whole_seconds;
 use crate::pki::inventory::OperatorIdentity;
 use crate::report::diagnosis::{Cause, Finding, Shell, of_outage};
 use crate::report::probes::{Outage, Restore};
@@ -60,16 +64,17 @@ struct Rescue<'a> {
     source: OnceCell<Source>,
 }
 
-/// Returns the plan that was carried out. `None`: new certificates were enough. `show` gets a plan before the user is asked.
+/// Returns what was carried out. `None`: new certificates were enough. `show` gets that before the user is asked.
 pub(crate) async fn restore(
     site: &Site,
     request: &Request<'_>,
-    show: impl FnOnce(&RestorePlan) -> Result<()>,
-) -> Result<Option<RestorePlan>> {
+    show: impl FnOnce(&Proposal) -> Result<()>,
+) -> Result<Option<Proposal>> {
     let context = &site.context;
-    let (name, mut rescue) = (site.name(), Box::pin(Rescue::begin(site, request)).await?);
+    let mut rescue = Box::pin(Rescue::begin(site, request)).await?;
     let mut journal = Journal::open(&site.state, site.context.clock.now())?;
     rescue.survey.check_turn(&journal)?;
+    let resume = approval::resume(&rescue, &mut journal).await?;
 
     if journal.restore.is_none() && !rescue.survey.expired_on().is_empty() {
         let question = format!(
@@ -87,26 +92,49 @@ pub(crate) async fn restore(
     if journal.restore.is_none() && !journal.renewed.is_empty() {
         rescue.await_etcd().await;
     }
-    if journal.restore.is_none()
-        && let Some(approved) = Box::pin(rescue.plan(&journal)).await?
-    {
-        show(&approved.plan)?;
-        context.confirm_name("", name, request.has_agreed)?;
-        journal.restore = Some(approved);
+    if journal.restore.is_none() {
+        journal.restore = Box::pin(rescue.plan(&journal)).await?;
+        journal.begun = whole_seconds(context.clock.now());
     }
-    Box::pin(carry_out(&rescue, &journal)).await?;
-    Ok(journal.restore.map(|approved| approved.plan))
+    let proposal = Box::pin(approval::get(&rescue, &mut journal, resume, show)).await?;
+    let has_new_manifest = proposal.as_ref().is_some_and(|it| it.has_new_manifest);
+    Box::pin(carry_out(&rescue, &journal, has_new_manifest)).await?;
+    Ok(proposal)
+}
+
+/// Withdraws a restore that has stopped no member. Needs only SSH. Returns whether there was one.
+pub(crate) async fn abort(site: &Site) -> Result<bool> {
+    site.state.lock()?;
+    let mut journal = Journal::open(&site.state, site.context.clock.now())?;
+    let restore = Shell::without_api(&site.flags).restore();
+    let was_approved = match &journal.restore {
+        Some(approved) if !approved.is_withdrawable.get() => {
+            return Err(format!(
+                "the restore from {} may have stopped members of etcd, so it cannot be withdrawn. Finish it, or add --backup to \
+                 restore another backup in its place: {restore}",
+                approved.plan.source
+            )
+            .into());
+        }
+        approved => approved.is_some(),
+    };
+    journal.withdraw(site).await?;
+    if !journal.renewed.is_empty() {
+        let text = format!("the renewal of its certificates is not finished; run {restore}");
+        site.context.say(site.name(), &text);
+    }
+    Ok(was_approved)
 }
 
 /// Does what a person has agreed to.
-async fn carry_out(rescue: &Rescue<'_>, journal: &Journal) -> Result<()> {
+async fn carry_out(rescue: &Rescue<'_>, journal: &Journal, has_new_manifest: bool) -> Result<()> {
     let Rescue { site, cluster, .. } = rescue;
     let context = &site.context;
     context
         .step("lock the machines", journal.save(rescue))
         .await?;
     if let Some(approved) = &journal.restore {
-        etcd::replace(rescue, approved).await?;
+        etcd::replace(rescue, journal, approved).await?;
     }
     let confirm = renew::confirm(rescue, journal);
     context
@@ -114,10 +142,10 @@ async fn carry_out(rescue: &Rescue<'_>, journal: &Journal) -> Result<()> {
         .await?;
     let hand_over = HandOver::begin(rescue, journal).await?;
     // A database that was full before the outage still is.
-    let mut steps = vec![Step::new(
-        "make room in etcd",
-        full_etcd::make_room(site, cluster),
-    )];
+    let mut steps = vec![
+        Step::new("make room in etcd", full_etcd::make_room(site, cluster)),
+        Step::new("bring the image", hand_over.bring_image()).only_if(journal.restore.is_some()),
+    ];
     if let Some(approved) = &journal.restore
         && !hand_over.is_recorded(approved).await?
     {
@@ -127,6 +155,8 @@ async fn carry_out(rescue: &Rescue<'_>, journal: &Journal) -> Result<()> {
             Step::new("bring the objects up to date", hand_over.update(approved)),
             Step::new("record the new cluster", hand_over.record(approved)),
         ]);
+    } else if has_new_manifest {
+        steps.push(Step::new("apply the manifest", hand_over.update_specs()));
     }
     steps.push(Step::new(
         "wait for the operator and the machines",
@@ -141,23 +171,30 @@ async fn carry_out(rescue: &Rescue<'_>, journal: &Journal) -> Result<()> {
     }
     steps::run(context, Run::Real, steps).await?;
     site.state.add_recipients(context, &[], &site.manifest)?;
-    let (name, namespace) = (site.name(), site.namespace());
-    let save = async |client| site.state.refresh(&client, name, namespace).await;
-    context
-        .step("save the keys", cluster.wait(name, save))
-        .await?;
-    journal.end(rescue).await
+    context.step("save the keys", site.save(cluster)).await?;
+    journal.end(site).await
 }
 
 /// The rescue that has begun from this state directory, and has not ended.
 pub(crate) fn under_way(state: &State) -> Option<Restore> {
-    state
+    state.file(journal::FILE).exists().then_some(())?;
+    match state.is_locked() {
+        true => Some(Restore::Running),
+        false => (!is_left_over(state)).then_some(Restore::Interrupted),
+    }
+}
+
+/// Whether this directory has a restore that was interrupted before it changed anything.
+pub(crate) fn is_left_over(state: &State) -> bool {
+    let journal = state
         .file(journal::FILE)
         .exists()
-        .then(|| match state.is_locked() {
-            true => Restore::Running,
-            false => Restore::Interrupted,
-        })
+        .then(|| Journal::open(state, jiff::Timestamp::UNIX_EPOCH).ok())
+        .flatten();
+    let approved = journal
+        .filter(|it| it.renewed.is_empty())
+        .and_then(|it| it.restore);
+    approved.is_some_and(|it| it.is_withdrawable.get())
 }
 
 /// Why a cluster has no API. Changes nothing.
@@ -190,18 +227,20 @@ impl<'a> Rescue<'a> {
         }
         let mut keys = match request.backup.filter(|_| !site.state.file(KEYS).exists()) {
             Some(backup) => {
-                site.present(Source::find(site, None, backup).await?.keys(site))
-                    .await?
+                let source = Source::find(site, None, backup).await?;
+                let mut keys = source.keys(site);
+                source.add_newer_keys(site, &mut keys).await;
+                site.present(keys).await?
             }
             None => site.keys().await?,
         };
         let mut access = keys.client(OperatorIdentity::WorkloadAdmin, site.context.clock.now())?;
         let mut survey = Survey::take(site, &access.ca_pem, request.lost).await?;
-        // Without a server of the cluster, only the backup can tell that the keys have been rotated since they were saved.
+        // Without a server of the cluster, only backups can tell that the keys have been rotated since they were saved.
         if survey.servers().all(|server| server.own().is_none())
             && let Ok(source) =
                 Source::find(site, Some(&keys), request.backup.unwrap_or(LATEST)).await
-            && keys.take_newer(&source.keys(site))
+            && source.add_newer_keys(site, &mut keys).await
         {
             keys = site.present(keys).await?;
             access = keys.client(OperatorIdentity::WorkloadAdmin, site.context.clock.now())?;
@@ -280,6 +319,15 @@ impl<'a> Rescue<'a> {
             (_, None) => return Err(self.refusal(outage).await.into()),
         };
         let source = match backup {
+            Some(_) if self.keys.is_behind => {
+                return Err(format!(
+                    "nothing was restored: a rotation has begun, and its new keys are neither in {} nor in a backup. Restore \
+                     without --backup first, or save them: {}",
+                    self.keys.source,
+                    Shell::without_api(&self.site.flags).refresh().unwrap_or_default()
+                )
+                .into());
+            }
             Some(backup) => {
                 let found = Source::find(self.site, Some(&self.keys), backup).await?;
                 Some(self.source.get_or_init(|| found))

@@ -49,10 +49,8 @@ pub(crate) async fn restore(
         .iter()
         .filter(|one| one.spec.cluster_ref.name == request.cluster);
     let name = if let Some(begun) = own.clone().find(|one| one.phase().is_under_way()) {
-        request.context.say(
-            request.cluster,
-            &format!("EtcdRestore {} is under way", begun.name_any()),
-        );
+        let text = resume(begun, request.backup.map(|(name, _)| name))?;
+        request.context.say(request.cluster, &text);
         begun.name_any()
     } else {
         for earlier in own.filter(|one| has_own_identity(one)) {
@@ -77,6 +75,28 @@ pub(crate) async fn restore(
         .diagnosing(client, namespace, request.cluster)
         .until(has_completed)
         .await?)
+}
+
+/// Describes a restore that has `begun`. Fails if the user asks for another `backup`.
+fn resume(begun: &EtcdRestore, backup: Option<&str>) -> Result<String, String> {
+    let (name, given) = (begun.name_any(), begun.spec.source.backup.as_ref());
+    let plan = begun
+        .status
+        .as_ref()
+        .and_then(|status| status.plan.as_ref());
+    let source = plan.map(|plan| plan.source.as_str());
+    let text = format!(
+        "EtcdRestore {name} is under way, from {}",
+        source.unwrap_or("an unknown source")
+    );
+    match backup {
+        Some(backup) if given.is_none_or(|it| it.name != backup && source != Some(backup)) => {
+            Err(format!(
+                "nothing was restored from {backup}: {text}. Run this again once that has ended; without --backup, the command follows it"
+            ))
+        }
+        _ => Ok(text),
+    }
 }
 
 /// Whether this command has made it, with a Secret for the identity.
@@ -239,4 +259,41 @@ fn message(restore: &EtcdRestore) -> String {
         .find(|one| one.type_ == READY)
         .map(|ready| ready.message.clone())
         .unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_restore_under_way_does_not_stand_for_another_backup() {
+        let begun = |source, resolved: &str| {
+            let spec =
+                json!({"clusterRef": {"kind": "ControlPlane", "name": "prod"}, "source": source});
+            let mut restore =
+                EtcdRestore::new("prod-1", serde_json::from_value(spec).expect("a spec"));
+            restore.status.get_or_insert_default().plan = Some(RestorePlan {
+                source: resolved.to_owned(),
+                ..RestorePlan::default()
+            });
+            restore
+        };
+        let backup = json!({"name": "latest", "identitySecretName": "identity"});
+        let latest = begun(json!({"backup": backup}), "monday");
+        for same in [None, Some("latest"), Some("monday")] {
+            assert_eq!(
+                resume(&latest, same).as_deref(),
+                Ok("EtcdRestore prod-1 is under way, from monday")
+            );
+        }
+        for other in [latest, begun(json!({"survivors": {}}), "cp-1")] {
+            let error = resume(&other, Some("friday")).expect_err("another request");
+            assert!(
+                error.starts_with("nothing was restored from friday"),
+                "{error}"
+            );
+        }
+    }
 }

@@ -9,7 +9,7 @@ use kube::{Api, ResourceExt};
 use serde_json::json;
 
 use super::agents::{PROBE, Tunnels};
-use super::journal::{self, Approved};
+use super::journal::{self, Approved, Journal};
 use super::{Rescue, founder};
 use crate::backup::Cause;
 use crate::controllers::etcd_cluster::plan::restored::SKIPPED_GENERATIONS;
@@ -21,6 +21,7 @@ use crate::crd::{
     RestoreRole, RestoreSource, RestoredBackup, RestoredCluster, RestoredKind, Survivors,
 };
 use crate::domain::{ClusterId, MemberId, peer_url};
+use crate::machine::Refusal;
 use crate::machine::restore::{RestoreReport, RestoreTask, Staging};
 use crate::membership::{machine_and_generation, member_name};
 use crate::ops::cluster::TIMEOUT;
@@ -34,6 +35,14 @@ use crate::versions::etcd_minor;
 const GLANCE: Duration = Duration::from_millis(700);
 /// How often a step may fail, because an agent restarts or is too busy to answer.
 const RETRIES: usize = 2;
+/// Pause after an agent has refused an order because of a rollout, which it then takes back.
+const RESTARTING: Duration = Duration::from_secs(10);
+
+fn is_restarting(error: &dyn std::error::Error) -> bool {
+    error
+        .to_string()
+        .contains(&Refusal::Busy(String::new()).to_string())
+}
 
 /// The machines of one restore, as they have just answered.
 struct Observed<'a> {
@@ -196,10 +205,7 @@ pub(super) async fn plan(rescue: &Rescue<'_>, source: Option<&Source>) -> Result
         .find_map(|facts| facts.number::<ClusterId>("cluster"));
     plan.old_cluster_id = cluster_id.map(|id| id.to_string()).unwrap_or_default();
     let founder = plan::founder(&plan).ok_or("the plan has no founder")?;
-    let member = match (founder.role, &founder.member) {
-        (RestoreRole::Founder, Some(member)) => member.clone(),
-        _ => member_name(&founder.name, unused_generation(&plan).unsigned_abs() + 1),
-    };
+    let member = first_member(&plan, founder);
     let live = observed.machines.iter().filter(|seen| seen.is_on);
     let live = join_all(live.map(|seen| observed.tunnels.revision(&seen.address))).await;
     let mut seen_revision = live.into_iter().flatten().max().unwrap_or(0);
@@ -211,11 +217,22 @@ pub(super) async fn plan(rescue: &Rescue<'_>, source: Option<&Source>) -> Result
     }
     Ok(Approved {
         directory: source.and_then(|source| source.directory.clone()),
+        asked: rescue.request.backup.map(str::to_owned),
+        manifest: None,
+        is_withdrawable: true.into(),
         uid: observed.uid,
         plan,
         member,
         seen_revision,
     })
+}
+
+/// A survivor keeps its name.
+fn first_member(plan: &RestorePlan, founder: &RestoreMachine) -> String {
+    match (founder.role, &founder.member) {
+        (RestoreRole::Founder, Some(member)) => member.clone(),
+        _ => member_name(&founder.name, unused_generation(plan).unsigned_abs() + 1),
+    }
 }
 
 /// The servers with their members: what they say themselves, or else what a survivor says of them.
@@ -277,7 +294,11 @@ fn check_release(
 }
 
 /// Takes the steps of a plan until the new cluster serves.
-pub(super) async fn replace(rescue: &Rescue<'_>, approved: &Approved) -> Result<()> {
+pub(super) async fn replace(
+    rescue: &Rescue<'_>,
+    journal: &Journal,
+    approved: &Approved,
+) -> Result<()> {
     let (site, founder) = (rescue.site, approved.founder()?);
     let tunnels = Tunnels::new(site, &rescue.keys, &rescue.survey)?;
     let seen = |row: &RestoreMachine| Seen {
@@ -295,7 +316,7 @@ pub(super) async fn replace(rescue: &Rescue<'_>, approved: &Approved) -> Result<
         uid,
         machines,
     };
-    let mut failures = 0;
+    let (mut failures, mut waited) = (0, Duration::ZERO);
     loop {
         let decide = async || next_step(rescue, approved, &mut observed, &taken).await;
         let waiter = Waiter::new(&site.context, site.name(), TIMEOUT);
@@ -304,6 +325,9 @@ pub(super) async fn replace(rescue: &Rescue<'_>, approved: &Approved) -> Result<
                 rescue.cluster.findings(is_overdue).await
             })
             .await?;
+        if !matches!(next, Step::Stage | Step::BackUp) && approved.is_withdrawable.replace(false) {
+            journal.save(rescue).await?;
+        }
         match &next {
             Step::BackUp => {
                 site.context
@@ -326,7 +350,11 @@ pub(super) async fn replace(rescue: &Rescue<'_>, approved: &Approved) -> Result<
                 site.context.say(site.name(), &words);
                 let done = carry_out(rescue, approved, &observed, &next).await;
                 // The API may be down by now, so do not leave. The next report tells whether the order has arrived.
-                if done.is_err() && failures < RETRIES {
+                if done.as_ref().is_err_and(|error| is_restarting(&**error)) && waited < TIMEOUT {
+                    tokio::time::sleep(RESTARTING).await;
+                    waited += RESTARTING;
+                    continue;
+                } else if done.is_err() && failures < RETRIES {
                     failures += 1;
                     continue;
                 }

@@ -13,7 +13,7 @@ use serde_json::json;
 
 use super::journal::{Approved, Journal};
 use super::survey::Machine;
-use super::{Rescue, etcd, versions};
+use super::{Rescue, etcd, running, versions};
 use crate::conditions::{PAUSED, is_true};
 use crate::controllers::etcd_cluster::plan::inputs::last_generation;
 use crate::controllers::etcd_cluster::plan::restored::{SKIPPED_GENERATIONS, refounded};
@@ -65,6 +65,12 @@ impl<'a> HandOver<'a> {
         Api::namespaced(client.clone(), self.rescue.site.namespace())
     }
 
+    /// The blank server that starts the new cluster, if no member could.
+    fn new_founder(&self) -> Option<&str> {
+        let founder = self.journal.restore.as_ref()?.founder().ok()?;
+        (founder.role == RestoreRole::NewFounder).then_some(&founder.name)
+    }
+
     pub(super) async fn is_recorded(&self, approved: &Approved) -> Result<bool> {
         let (name, new) = (self.rescue.site.name(), approved.ids()?.0.to_string());
         let recorded = async |client| {
@@ -107,8 +113,8 @@ impl<'a> HandOver<'a> {
         Ok(self.rescue.cluster.wait(name, keep).await?)
     }
 
-    /// The objects in a survivor's data are up to date. Those in a backup get the manifest's specs and the machines' versions.
-    pub(super) async fn update(&self, approved: &Approved) -> Result<()> {
+    /// Gives the cluster this build of Seedbed, as `up` does. Blank machines can only get this one, and a backup may have another.
+    pub(super) async fn bring_image(&self) -> Result<()> {
         let Rescue {
             site,
             survey,
@@ -116,19 +122,37 @@ impl<'a> HandOver<'a> {
             request,
             ..
         } = self.rescue;
-        let founder = approved.founder()?;
         let answering = survey.machines.iter().filter(|one| one.facts().is_some());
-        if approved.backup().is_some() || answering.clone().any(Machine::is_blank) {
-            // Blank machines can only get this build, and a backup may have an older one.
-            let program = Program::read(request.options.binary.as_deref())?;
-            let operator = Operator::new(&site.control_plane, site.object(), &program);
-            if operator.installed(cluster).await? == Installed::Outdated {
-                let hosts: Vec<_> = answering.map(|one| one.host.clone()).collect();
-                deliver::bring_image(&site.ssh, &hosts, &program).await?;
-                operator.prepare(cluster, &site.state).await?;
-                operator.apply(cluster).await?;
-            }
+        let is_from_backup = self
+            .journal
+            .restore
+            .as_ref()
+            .and_then(Approved::backup)
+            .is_some();
+        if !is_from_backup && !answering.clone().any(Machine::is_blank) {
+            return Ok(());
         }
+        let program = Program::read(request.options.binary.as_deref())?;
+        let mut operator = Operator::new(&site.control_plane, site.object(), &program);
+        // No machine is left that has the newer build.
+        operator.replaces_newer = self.new_founder().is_some();
+        let installed = operator.installed(cluster).await?;
+        if installed != Installed::Kept {
+            let own = answering.filter(|one| one.own().is_some());
+            let mut hosts = site.hosts_with_agents();
+            hosts.retain(|host| own.clone().any(|one| one.host == *host));
+            deliver::bring_image(&site.ssh, &hosts, &program).await?;
+        }
+        if installed == Installed::Outdated {
+            operator.prepare(cluster, &site.state).await?;
+            operator.apply(cluster).await?;
+        }
+        Ok(())
+    }
+
+    /// The objects in a survivor's data are up to date. Those in a backup get the manifest's specs and the machines' versions.
+    pub(super) async fn update(&self, approved: &Approved) -> Result<()> {
+        let (cluster, founder) = (&self.rescue.cluster, approved.founder()?);
         cluster
             .wait(&founder.name, async |client| {
                 label_founder(&client, &founder.name).await
@@ -140,7 +164,7 @@ impl<'a> HandOver<'a> {
         }
     }
 
-    async fn update_specs(&self) -> Result<()> {
+    pub(super) async fn update_specs(&self) -> Result<()> {
         let (site, survey, cluster) = (self.rescue.site, &self.rescue.survey, &self.rescue.cluster);
         let name = site.name();
         let raise = async |client: Client| {
@@ -153,9 +177,8 @@ impl<'a> HandOver<'a> {
                 .encryption
                 .take()
                 .or(stored.spec.encryption.clone());
-            // The endpoint of the backup may be gone with its machines.
             let mut endpoints = Endpoints::of(&object);
-            endpoints.publish_at_once();
+            running::keep_endpoint(self.rescue, self.new_founder(), &mut endpoints).await;
             object
                 .status
                 .iter_mut()
@@ -174,14 +197,8 @@ impl<'a> HandOver<'a> {
         };
         let mut manifest = site.manifest.clone();
         manifest.control_planes[0] = cluster.wait(name, raise).await?;
-        let version = &manifest.control_planes[0].spec.version;
-        if *version != site.object().spec.version {
-            self.rescue.site.context.say(
-                name,
-                &format!("warning: the cluster stays at {version}; write that into the manifest"),
-            );
-        }
-        cluster.apply_manifest(&manifest).await?;
+        running::keep_programs(self.rescue, &mut manifest).await;
+        site.apply(cluster, &manifest).await?;
         // They may run pods that the cluster no longer knows, or have lost their Node.
         for worker in survey
             .machines

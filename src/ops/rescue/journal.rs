@@ -1,18 +1,21 @@
 //! What a person has agreed to. It is in the state directory until the rescue has ended, and on each machine as a lock.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::PathBuf;
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::Rescue;
 use crate::crd::RestorePlan;
 use crate::deliver::Host;
 use crate::domain::{rfc3339, sha256_hex, untrusted, whole_seconds};
+use crate::machine::AGENT_STATE_FOLDER;
 use crate::ops::Result;
 use crate::ops::files::{context, remove};
+use crate::ops::site::Site;
 use crate::ops::state::State;
 
 pub(super) const FILE: &str = "restore.json";
@@ -20,6 +23,11 @@ pub(super) const ON_MACHINES: &str = "/var/lib/seedbed-restore.json";
 
 /// Takes the lock unless it has another owner, and prints what it has then.
 const LOCK: &str = r#"cat >"$1.$$" && { grep -qsF "$2" "$1" && mv "$1.$$" "$1" || ln "$1.$$" "$1" 2>/dev/null; }; rm -f "$1.$$"; cat "$1""#;
+
+/// Removes it, unless it has another owner.
+const UNLOCK: &str = r#"! grep -qsF "$2" "$1" || rm -f "$1""#;
+/// For how long the same arguments are taken for the same request.
+const SAME_REQUEST: SignedDuration = SignedDuration::from_hours(12);
 
 /// Has no secret.
 #[derive(Deserialize, Serialize)]
@@ -47,6 +55,28 @@ pub(super) struct Approved {
     pub seen_revision: i64,
     /// Where the backup is, unless it is in the cluster's store.
     pub directory: Option<PathBuf>,
+    /// The value of `--backup`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub asked: Option<String>,
+    /// The hash of the objects that a restore from a backup applies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub manifest: Option<String>,
+    /// No member has been told to stop or start. Earlier releases have not noted that.
+    #[serde(default)]
+    pub is_withdrawable: Cell<bool>,
+}
+
+/// What becomes of an approved restore when the command is run again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Resume {
+    /// The user repeats the request.
+    GoOn,
+    /// The user names no source, and may not remember this one.
+    Ask,
+    /// There is none, or it has stopped nothing.
+    PlanAgain,
+    /// It has stopped members, which only come back with the restore that takes its place.
+    Replace,
 }
 
 impl Journal {
@@ -81,6 +111,20 @@ impl Journal {
         })
     }
 
+    /// `backup` is the value of `--backup` now. Even the same value means something else days later.
+    pub(super) fn resume(&self, backup: Option<&str>, now: Timestamp) -> Resume {
+        let Some(approved) = self.restore.as_ref().filter(|it| !it.is_withdrawable.get()) else {
+            return Resume::PlanAgain;
+        };
+        let is_same = backup == approved.backup()
+            || (backup.is_some() && backup == approved.asked.as_deref());
+        match backup {
+            _ if is_same && now.duration_since(self.begun) < SAME_REQUEST => Resume::GoOn,
+            Some(_) => Resume::Replace,
+            None => Resume::Ask,
+        }
+    }
+
     /// Refuses if the `lock` on a machine is somebody else's.
     pub(super) fn check_turn(&self, host: &Host, lock: &str) -> Result<(), String> {
         match serde_json::from_str::<Self>(lock) {
@@ -109,12 +153,49 @@ impl Journal {
         Ok(rescue.site.state.write(FILE, text.as_bytes())?)
     }
 
-    pub(super) async fn end(&self, rescue: &Rescue<'_>) -> Result<()> {
-        for machine in rescue.survey.servers().filter(|one| one.facts().is_some()) {
-            let session = rescue.site.ssh.connect(&machine.host.destination).await?;
-            session.run(r#"rm -f "$1""#, &[ON_MACHINES], &[]).await?;
+    /// Unlocks the servers that SSH has reached, and removes the file.
+    pub(super) async fn end(&self, site: &Site) -> Result<()> {
+        for host in site.servers() {
+            if let Some(session) = site.ssh.connected(&host.destination) {
+                session
+                    .run(UNLOCK, &[ON_MACHINES, &self.owner], &[])
+                    .await?;
+            }
         }
-        Ok(remove(&rescue.site.state.file(FILE))?)
+        let path = site.state.file(FILE);
+        Ok(path.exists().then(|| remove(&path)).transpose().map(drop)?)
+    }
+
+    /// Forgets the approved restore, and deletes the data that its founder has staged. That has the cluster's Secrets.
+    pub(super) async fn withdraw(&mut self, site: &Site) -> Result<()> {
+        site.ssh.connect_all(site.servers().iter()).await;
+        let approved = self.restore.take().filter(|it| it.is_withdrawable.get());
+        let founder = approved.as_ref().and_then(|it| it.founder().ok());
+        let host = site
+            .servers()
+            .iter()
+            .find(|host| founder.is_some_and(|it| it.name == host.name));
+        if let Some((host, etcd)) = host.zip(site.control_plane.etcd.stacked()) {
+            match site.ssh.connected(&host.destination) {
+                Some(session) => {
+                    let folders = [&*etcd.data_dir, AGENT_STATE_FOLDER];
+                    session
+                        .run(include_str!("withdraw.sh"), &folders, &[])
+                        .await?;
+                }
+                None => site.context.say(
+                    &host.name,
+                    &format!(
+                        "warning: it does not answer; delete {}/restore and {ON_MACHINES} there",
+                        etcd.data_dir
+                    ),
+                ),
+            }
+        }
+        match self.renewed.is_empty() {
+            true => self.end(site).await,
+            false => Ok(site.state.write(FILE, &serde_json::to_vec_pretty(self)?)?),
+        }
     }
 }
 
@@ -126,7 +207,14 @@ mod tests {
     fn a_journal_of_format_4_opens_whole() {
         let state = State::at(Some("tests/formats/4/unfinished".into()), "prod");
         let journal = Journal::open(&state, Timestamp::UNIX_EPOCH).unwrap();
-        assert!(journal.restore.is_some());
+        let name = journal.restore.as_ref().and_then(Approved::backup);
+        let resumed = |backup, hours| {
+            journal.resume(backup, journal.begun + SignedDuration::from_hours(hours))
+        };
+        assert_eq!(resumed(name, 1), Resume::GoOn);
+        assert_eq!(resumed(name, 48), Resume::Replace);
+        assert_eq!(resumed(Some("another"), 1), Resume::Replace);
+        assert_eq!(resumed(None, 1), Resume::Ask);
         let stored: serde_json::Value =
             serde_json::from_slice(&fs::read(state.file(FILE)).unwrap()).unwrap();
         assert_json_diff::assert_json_include!(actual: serde_json::json!(journal), expected: stored);
