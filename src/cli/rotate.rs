@@ -9,16 +9,19 @@ use serde_json::json;
 
 use super::args::SiteArgs;
 use super::seed;
+use super::wrap::plain_for_stdout;
 use crate::context::Context;
 use crate::crd::RotationKey;
-use crate::domain::rfc3339;
 use crate::ops::Result;
-use crate::ops::rotate::{self, Place, Request};
+use crate::ops::rotate::{self, Place, Request, Rotated, Wanted};
+use crate::report::diagnosis::Shell;
+use crate::report::joined;
 
 /// Replace the CAs and keys of a cluster, while its applications run.
 ///
 /// Sets spec.certificates.rotation.after to the present time, and follows. It says what will stop working, and asks, before the
-/// old keys are retired. You can interrupt it, and run it again.
+/// old keys are retired. You can interrupt it, and run it again with the same options, but you cannot cancel a rotation.
+/// Another rotation that is under way ends first.
 #[derive(Args)]
 #[command(after_help = "Examples:
   seedbed rotate -f cluster.yaml
@@ -71,25 +74,12 @@ pub(super) async fn rotate(
 ) -> Result<()> {
     args.keys.sort();
     args.keys.dedup();
-    let (now, keys) = (
-        rfc3339(context.clock.now()),
-        Some(&args.keys).filter(|keys| !keys.is_empty()),
-    );
-    let (certificates, verb, done) = match args.extend {
-        true => (
-            json!({"extendCAsAfter": now}),
-            "Extend the CAs",
-            "has extended CAs. Restart its pods and replace copied kubeconfigs before the old date",
-        ),
-        false => (
-            json!({"rotation": {"after": now, "keys": keys}}),
-            "Rotate the keys",
-            "has new keys",
-        ),
+    let (wanted, verb) = match args.extend {
+        true => (Wanted::Extension, "Extend the CAs"),
+        false => (Wanted::Keys(&args.keys), "Rotate the keys"),
     };
     if args.print {
-        let lines = crate::yaml::to_yaml(&json!({"spec": {"certificates": certificates}}))?;
-        return Ok(write!(out, "{}", lines.replace("      keys: null\n", ""))?);
+        return print(context, wanted, out);
     }
     let site = (!args.files.is_empty())
         .then(|| args.site.open(context, &args.files, None))
@@ -97,8 +87,6 @@ pub(super) async fn rotate(
     let (place, namespace, name) = match &site {
         Some(site) => {
             let cluster = site.connect().await?.1;
-            site.state.lock()?;
-            site.state.add_recipients(context, &[], &site.manifest)?;
             (
                 Place::Itself(site, Box::new(cluster)),
                 site.namespace().to_owned(),
@@ -119,20 +107,38 @@ pub(super) async fn rotate(
         context,
         namespace: &namespace,
         name: &name,
-        certificates,
+        wanted,
         has_agreed: args.yes,
     };
-    Box::pin(rotate::rotate(place, &request)).await?;
-    writeln!(out, "{name} {done}.")?;
-    Ok(match &site {
-        Some(site) => writeln!(
-            out,
-            "{} has a new kubeconfig and keys.age; replace your copies of them.",
-            site.state.path().display()
+    let Rotated { keys, backup } = Box::pin(rotate::rotate(place, &request)).await?;
+    let keys = joined(keys.iter().map(|key| key.as_str())).unwrap_or_default();
+    let mut text = match wanted {
+        Wanted::Keys(_) => format!("{name} has new keys: {keys}.\n"),
+        Wanted::Extension => format!(
+            "{name} has extended CAs. Restart its pods and replace copied kubeconfigs before the old date.\n"
         ),
-        None => writeln!(
-            out,
-            "Get its kubeconfig with: seedbed kubeconfig {name} -n {namespace}"
+    };
+    text.extend(backup.map(|backup| format!("Backup {backup} has them.\n")));
+    text += &match &site {
+        Some(site) => format!(
+            "{} has a new kubeconfig and keys.age. Replace your copies of them, and your off-site backup:\n\n  {}\n",
+            site.state.path().display(),
+            Shell::without_api(&site.flags).back_up_here()
         ),
-    }?)
+        None => format!("Get its kubeconfig with: seedbed kubeconfig {name} -n {namespace}\n"),
+    };
+    Ok(write!(out, "{}", plain_for_stdout(&text))?)
+}
+
+/// Names every key, because no kind of apply can be relied on to remove the list of an earlier `--key`.
+fn print(context: &Context, mut wanted: Wanted<'_>, out: &mut impl Write) -> Result<()> {
+    if let Wanted::Keys([]) = wanted {
+        wanted = Wanted::Keys(&RotationKey::ALL);
+        writeln!(
+            out,
+            "# Leave out Encryption if that is off, and EtcdCA if etcd is not stacked."
+        )?;
+    }
+    let spec = json!({"spec": {"certificates": wanted.certificates(context.clock.now())}});
+    Ok(write!(out, "{}", crate::yaml::to_yaml(&spec)?)?)
 }

@@ -1,6 +1,11 @@
 //! Requests a rotation, and follows it to its end.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use jiff::Timestamp;
 use k8s_openapi::NamespaceResourceScope;
+use k8s_openapi::api::core::v1::Secret;
 use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, Client, Resource, ResourceExt};
 use serde_json::{Value, json};
@@ -11,21 +16,73 @@ use super::site::Site;
 use super::wait::{Wait, Waiter, milestone, of_status};
 use crate::conditions::{STALLED, is_true};
 use crate::context::Context;
-use crate::crd::NodePool;
-use crate::crd::{ControlPlane, ControlPlaneStatus, RolloutPhase, RotationPhase, RotationStatus};
+use crate::crd::{
+    ControlPlane, ControlPlaneStatus, EtcdCluster, NodePool, RolloutPhase, RotationKey,
+    RotationPhase, RotationStatus,
+};
+use crate::domain::rfc3339;
 use crate::kube_ext::call::send;
 use crate::machine::keys;
-use crate::objects::names::ANNOTATION_APPROVE;
-use crate::report::diagnosis::rollout_step;
+use crate::objects::names::{ANNOTATION_APPROVE, ANNOTATION_BACKUP_REQUESTED};
+use crate::pki::rotation::{Record, secret};
+use crate::report::diagnosis::{Shell, rollout_step};
+use crate::report::joined;
 use crate::report::view::rotation_step;
 
 pub(crate) struct Request<'a> {
     pub context: &'a Context,
     pub namespace: &'a str,
     pub name: &'a str,
-    /// What to merge into `spec.certificates`.
-    pub certificates: Value,
+    pub wanted: Wanted<'a>,
     pub has_agreed: bool,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) enum Wanted<'a> {
+    /// Empty: all that the cluster has.
+    Keys(&'a [RotationKey]),
+    Extension,
+}
+
+impl Wanted<'_> {
+    /// What to merge into `spec.certificates`. It always has `keys`, or those of an earlier request would stay.
+    pub(crate) fn certificates(self, now: Timestamp) -> Value {
+        match self {
+            Self::Extension => json!({"extendCAsAfter": rfc3339(now)}),
+            Self::Keys(keys) => {
+                json!({"rotation": {"after": rfc3339(now), "keys": (!keys.is_empty()).then_some(keys)}})
+            }
+        }
+    }
+
+    /// Whether a rotation that is under way does all of this.
+    fn is_covered_by(self, rotation: &RotationStatus, object: &ControlPlane) -> bool {
+        let asked = object
+            .spec
+            .certificates
+            .as_ref()
+            .and_then(|it| it.rotation.as_ref());
+        match self {
+            _ if rotation.phase == RotationPhase::Extending => matches!(self, Self::Extension),
+            Self::Extension => false,
+            // Encryption begins with a rotation of its own.
+            Self::Keys([]) => {
+                let has_all = RotationKey::ALL
+                    .iter()
+                    .all(|key| rotation.keys.contains(key));
+                has_all
+                    || (asked.is_some_and(|it| it.keys.is_none())
+                        && rotation.keys.contains(&RotationKey::ClusterCa))
+            }
+            Self::Keys(keys) => keys.iter().all(|key| rotation.keys.contains(key)),
+        }
+    }
+}
+
+pub(crate) struct Rotated {
+    pub keys: BTreeSet<RotationKey>,
+    /// The backup that was taken at the end.
+    pub backup: Option<String>,
 }
 
 /// Where the ControlPlane is.
@@ -37,7 +94,7 @@ pub(crate) enum Place<'a> {
 
 /// What ends a wait.
 enum Turn {
-    Phase(RotationPhase),
+    Phase(RotationPhase, Vec<RotationKey>),
     Question(Question),
     Refused(String),
     Done,
@@ -51,34 +108,64 @@ struct Question {
     pool: Option<String>,
 }
 
-pub(crate) async fn rotate(mut place: Place<'_>, request: &Request<'_>) -> Result<()> {
+pub(crate) async fn rotate(mut place: Place<'_>, request: &Request<'_>) -> Result<Rotated> {
     let name = request.name;
-    let before = place
-        .wait(request, async |api| Ok(api.get(name).await?))
-        .await?;
+    let read = async |place: &Place<'_>| {
+        place
+            .wait(request, async |api| Ok(api.get(name).await?))
+            .await
+    };
+    let mut before = read(&place).await?;
     let status = before.status.clone().unwrap_or_default();
     if status.self_hosted == Some(true) && matches!(place, Place::Seed(_)) {
         return Err(format!("{name} manages itself; give its manifest as -f, so that its kubeconfig and keys.age get the new keys").into());
     }
-    let mut unchanged = Some(version(&status));
-    if under_way(&status).is_some_and(|it| it.phase > RotationPhase::Pending) {
-        request
-            .context
-            .say(name, "a rotation is under way; following that");
-        unchanged = None;
-    } else {
-        place
-            .merge::<ControlPlane>(
-                request,
-                name,
-                json!({"spec": {"certificates": request.certificates}}),
-            )
-            .await?;
+    place.check_recipients(request, &before)?;
+    if let Some(rotation) = under_way(&status).filter(|it| it.phase > RotationPhase::Pending) {
+        let is_same = request.wanted.is_covered_by(rotation, &before)
+            && !place.is_cleaning(request, &before, rotation).await?;
+        let keys = joined(rotation.keys.iter().map(|key| key.as_str())).unwrap_or_default();
+        request.context.say(
+            name,
+            &match is_same {
+                true => format!("this is under way for {keys}; following it"),
+                false => format!(
+                    "other work is under way for {keys}; your request follows once that has ended"
+                ),
+            },
+        );
+        let keys = follow(&mut place, request, &before, None).await?;
+        if is_same {
+            return place.end(request, keys).await;
+        }
+        // Only keys from before the time in a request are replaced, and that has whole seconds.
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        before = read(&place).await?;
     }
+    let certificates = request.wanted.certificates(request.context.clock.now());
+    let patch = json!({"spec": {"certificates": certificates}});
+    place.merge::<ControlPlane>(request, name, patch).await?;
+    let unchanged = before.status.as_ref().map_or(0, version);
+    let keys = follow(&mut place, request, &before, Some(unchanged)).await?;
+    place.end(request, keys).await
+}
+
+/// Returns the keys that the rotation was about. `unchanged` is their version `before` a request of this command.
+async fn follow(
+    place: &mut Place<'_>,
+    request: &Request<'_>,
+    before: &ControlPlane,
+    unchanged: Option<i64>,
+) -> Result<BTreeSet<RotationKey>> {
+    let (name, mut keys) = (request.name, BTreeSet::new());
     let (mut phase, mut approved) = (None, Vec::new());
     loop {
         let next = async |api: Api<ControlPlane>| {
             let object = api.get(name).await?;
+            if recipients(&object) != recipients(before) {
+                let why = "somebody has changed spec.backup.recipients meanwhile; check that, and run the same command again";
+                return Err(Wait::Failed(why.to_owned()));
+            }
             let pools = Api::namespaced(api.into_client(), request.namespace)
                 .list(&ListParams::default())
                 .await?;
@@ -95,7 +182,8 @@ pub(crate) async fn rotate(mut place: Place<'_>, request: &Request<'_>) -> Resul
         let turn = place.wait(request, next).await?;
         place.save_keys().await?;
         match turn {
-            Turn::Phase(next) => {
+            Turn::Phase(next, its_keys) => {
+                keys.extend(its_keys);
                 request.context.say(name, rotation_step(next));
                 phase = Some(next);
             }
@@ -104,7 +192,7 @@ pub(crate) async fn rotate(mut place: Place<'_>, request: &Request<'_>) -> Resul
                 approved.push(question.hash);
             }
             Turn::Refused(why) => {
-                let old = before.spec.certificates.unwrap_or_default();
+                let old = before.spec.certificates.clone().unwrap_or_default();
                 let rotation = old
                     .rotation
                     .map(|it| json!({"after": it.after, "keys": it.keys}));
@@ -114,9 +202,18 @@ pub(crate) async fn rotate(mut place: Place<'_>, request: &Request<'_>) -> Resul
                     .await?;
                 return Err(format!("nothing was changed: {why}").into());
             }
-            Turn::Done => return Ok(()),
+            Turn::Done => return Ok(keys),
         }
     }
+}
+
+fn recipients(object: &ControlPlane) -> BTreeSet<&String> {
+    object
+        .spec
+        .backup
+        .iter()
+        .flat_map(|it| &it.recipients)
+        .collect()
 }
 
 /// `unchanged` is the version of the keys before the request.
@@ -137,7 +234,9 @@ fn turn(
         _ if rotation.phase == RotationPhase::Refused => {
             Ok(Turn::Refused(rotation.message.clone()))
         }
-        _ if phase != Some(rotation.phase) => Ok(Turn::Phase(rotation.phase)),
+        _ if phase != Some(rotation.phase) => {
+            Ok(Turn::Phase(rotation.phase, rotation.keys.clone()))
+        }
         Some(question) => Ok(Turn::Question(question)),
         None => of_status(object, |_| {
             (!is_true(&status.conditions, STALLED)).then_some(())
@@ -214,6 +313,98 @@ impl Place<'_> {
         }
     }
 
+    /// Shows who is going to be able to read the new keys. This command does not apply the manifest, so that has to agree.
+    fn check_recipients(&self, request: &Request<'_>, stored: &ControlPlane) -> Result<()> {
+        let Self::Itself(site, _) = self else {
+            for key in recipients(stored) {
+                request.context.say(
+                    request.name,
+                    &format!("its backups are encrypted for {key}"),
+                );
+            }
+            return Ok(());
+        };
+        if recipients(site.object()) != recipients(stored) {
+            let up = Shell::without_api(&site.flags).up().unwrap_or_default();
+            return Err(format!(
+                "nothing was changed: spec.backup.recipients in the manifest is not the cluster's list, for which the new keys would \
+                 be encrypted. Update the manifest, or apply it first: {up}"
+            )
+            .into());
+        }
+        site.state.lock()?;
+        site.state
+            .add_recipients(request.context, &[], &site.manifest)?;
+        let has_own = site.state.show_recipients(request.context, stored)?;
+        let question = "Encrypt the new keys for these recipients?";
+        Ok(request
+            .context
+            .confirm_if_attended(question, request.has_agreed || !has_own)?)
+    }
+
+    /// Whether the operator only removes traces of old keys from restored data. Its status is the same as at the end of a rotation.
+    async fn is_cleaning(
+        &self,
+        request: &Request<'_>,
+        object: &ControlPlane,
+        rotation: &RotationStatus,
+    ) -> Result<bool, String> {
+        let name = request.name;
+        let key = rotation
+            .keys
+            .first()
+            .filter(|_| rotation.phase == RotationPhase::Retiring);
+        let Some((key, etcd)) = key.zip(object.spec.etcd_cluster(name)) else {
+            return Ok(false);
+        };
+        let read = async |api: Api<ControlPlane>| {
+            let client = api.into_client();
+            let etcd = Api::<EtcdCluster>::namespaced(client.clone(), request.namespace)
+                .get(etcd)
+                .await?;
+            let stored = Api::<Secret>::namespaced(client, request.namespace)
+                .get(&secret(*key).name(name))
+                .await;
+            let cleaned = match stored {
+                // A new rotation does no harm.
+                Err(kube::Error::Api(status)) if status.code == 403 => return Ok(true),
+                stored => stored?.data.and_then(|data| Record::read(&data)?.cleaned),
+            };
+            Ok(cleaned.is_some() && cleaned != etcd.status.and_then(|status| status.cluster_id))
+        };
+        self.wait(request, read).await
+    }
+
+    /// Waits for the backup that the operator has requested at the end.
+    async fn end(&self, request: &Request<'_>, keys: BTreeSet<RotationKey>) -> Result<Rotated> {
+        let taken = async |api: Api<ControlPlane>| {
+            let spec = api.get(request.name).await?.spec;
+            if spec.backup.is_none() || !spec.has_stacked_etcd() {
+                return Ok(None);
+            }
+            let api = Api::<EtcdCluster>::namespaced(api.into_client(), request.namespace);
+            let etcd = api.get(request.name).await?;
+            let row = etcd
+                .status
+                .as_ref()
+                .and_then(|status| status.backup.clone());
+            let row = row.filter(|row| {
+                row.request.as_ref() == etcd.annotations().get(ANNOTATION_BACKUP_REQUESTED)
+            });
+            row.map(Some)
+                .ok_or_else(|| Wait::For("a backup with the new keys".to_owned()))
+        };
+        let row = self.wait(request, taken).await?.unwrap_or_default();
+        if let Some(why) = &row.failure {
+            let text = format!(
+                "warning: the last backup has failed: {why}; solve that, and run seedbed backup now"
+            );
+            request.context.say(request.name, &text);
+        }
+        let backup = row.last.filter(|_| row.failure.is_none());
+        Ok(Rotated { keys, backup })
+    }
+
     async fn ask(&self, request: &Request<'_>, question: &Question) -> Result<(), String> {
         let name = question.pool.as_deref().unwrap_or(request.name);
         request.context.say(name, &question.text);
@@ -251,12 +442,7 @@ impl Place<'_> {
     /// Brings the state directory up to date, and goes on with its new kubeconfig.
     async fn save_keys(&mut self) -> Result<()> {
         if let Self::Itself(site, cluster) = self {
-            let save = async |client| {
-                site.state
-                    .refresh(&client, site.name(), site.namespace())
-                    .await
-            };
-            cluster.wait(site.name(), save).await?;
+            site.save(cluster).await?;
             **cluster = site.connect().await?.1;
         }
         Ok(())
