@@ -15,7 +15,7 @@ use crate::context::Context;
 use crate::crd::EtcdCluster;
 use crate::ops::identity::{self, Recipient};
 use crate::ops::seed::Seed;
-use crate::ops::transfer::{Source, check, transfer};
+use crate::ops::transfer::{Origin, Source, check, transfer};
 use crate::ops::{Result, stored};
 
 const FILES: &str = "Manifest whose objects replace the saved ones. The state directory of `seedbed up` needs it. With \
@@ -116,7 +116,12 @@ pub(super) async fn move_cluster(
             seed: &here,
             is_off: args.source_is_off,
         };
-        Box::pin(transfer(here.capsule(name).await?, Some(source), &target)).await?
+        Box::pin(transfer(
+            here.capsule(name).await?,
+            Origin::Seed(source),
+            &target,
+        ))
+        .await?
     } else {
         Box::pin(from_stored(&args, here)).await?
     };
@@ -149,8 +154,8 @@ async fn from_stored(args: &Move, mut target: Seed) -> Result<String> {
         let other = saved.name.unwrap_or_default();
         return Err(format!("these are the keys of {other:?}, not of {name:?}").into());
     }
-    if let Some(given) = given {
-        stored::replace_objects(&mut capsule, given);
+    if let Some(given) = &given {
+        stored::replace_objects(&mut capsule, given.clone());
     }
     let namespaces = [&args.to_namespace, &args.namespace, &saved.namespace];
     if let Some(namespace) = namespaces.into_iter().flatten().next() {
@@ -170,5 +175,5 @@ async fn from_stored(args: &Move, mut target: Seed) -> Result<String> {
     target
         .context
         .confirm_name(&warning, name, args.source_is_off || args.yes)?;
-    transfer(capsule, None, &target).await
+    Box::pin(transfer(capsule, Origin::Stored(given.as_ref()), &target)).await
 }

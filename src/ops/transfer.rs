@@ -13,8 +13,9 @@ use kube::ResourceExt;
 use serde_json::{Value, json};
 
 use self::check::{Place, conditions};
-use super::Result;
+use super::manifest::Manifest;
 use super::seed::{Kind, Run, Seed};
+use super::{Result, review};
 use crate::capsule::{Capsule, Owner};
 use crate::conditions::{MACHINE_CONFIGS_PUBLISHED, READY, Reason, is_true};
 use crate::crd::{ControlPlane, EtcdCluster, NodePool};
@@ -30,6 +31,14 @@ pub(crate) struct Source<'a> {
     pub seed: &'a Seed,
     /// The user has confirmed that its operator does not run.
     pub is_off: bool,
+}
+
+/// Where a capsule is from.
+#[derive(Clone, Copy)]
+pub(crate) enum Origin<'a> {
+    Seed(Source<'a>),
+    /// A directory, a backup or the machines, with the manifest that has given it objects.
+    Stored(Option<&'a Manifest>),
 }
 
 /// A kind that moves with its keys.
@@ -63,7 +72,7 @@ movable!(ControlPlane, EtcdCluster);
 /// Gives `target` the cluster. Returns what to tell the user.
 pub(crate) async fn transfer(
     capsule: Capsule,
-    source: Option<Source<'_>>,
+    origin: Origin<'_>,
     target: &Seed,
 ) -> Result<String> {
     check::is_complete(&capsule)?;
@@ -74,8 +83,8 @@ pub(crate) async fn transfer(
         target,
     };
     match transfer.capsule.owner {
-        Owner::ControlPlane(_) => Box::pin(transfer.run::<ControlPlane>(source)).await,
-        Owner::EtcdCluster(_) => Box::pin(transfer.run::<EtcdCluster>(source)).await,
+        Owner::ControlPlane(_) => Box::pin(transfer.run::<ControlPlane>(origin)).await,
+        Owner::EtcdCluster(_) => Box::pin(transfer.run::<EtcdCluster>(origin)).await,
     }
 }
 
@@ -86,14 +95,12 @@ struct Transfer<'a> {
 }
 
 impl Transfer<'_> {
-    async fn run<K: Movable>(mut self, source: Option<Source<'_>>) -> Result<String> {
+    async fn run<K: Movable>(mut self, origin: Origin<'_>) -> Result<String> {
         let (name, target) = (self.name.clone(), self.target);
         let found = target.get::<K>(&name).await?;
         let copy = self.copy_of(found.as_ref()).await?;
         let place = self.place(found.as_ref(), copy.as_ref()).await?;
-        if let Some(source) = source {
-            source.check::<K>(&name, found.as_ref(), place).await?;
-        }
+        let source = self.check_origin(origin, found.as_ref(), place).await?;
         let mut said = String::new();
         if place != Place::Arrived {
             self.check(found.as_ref(), place).await?;
@@ -153,6 +160,41 @@ impl Transfer<'_> {
         Ok(format!(
             "{name} is {is} managed in {target}. See there: seedbed status {name} -n {namespace}\n{said}"
         ))
+    }
+
+    /// Returns the seed that has the cluster now, if one does.
+    async fn check_origin<'o, K: Movable>(
+        &self,
+        origin: Origin<'o>,
+        found: Option<&K>,
+        place: Place,
+    ) -> Result<Option<Source<'o>>> {
+        match origin {
+            Origin::Seed(source) => {
+                source.check::<K>(&self.name, found, place).await?;
+                return Ok(Some(source));
+            }
+            // Nothing is written to a cluster that has arrived, so success would be that of an earlier run.
+            Origin::Stored(Some(given)) if place == Place::Arrived => {
+                let (mut own, name) = (given.clone(), &self.name);
+                own.control_planes.retain(|it| it.name_any() == *name);
+                own.etcd_clusters.retain(|it| it.name_any() == *name);
+                own.node_pools
+                    .retain(|it| it.spec.control_plane_ref.name == *name);
+                own.set_namespace(&self.target.namespace);
+                let differences = Box::pin(review::unapplied(&self.target.client(), &own)).await?;
+                if !differences.is_empty() {
+                    return Err(format!(
+                        "{name} is in {} already, with other values than this manifest has:\n\n{differences}Run this command \
+                         with the earlier manifest to finish, and then apply the new one.",
+                        self.target
+                    )
+                    .into());
+                }
+            }
+            Origin::Stored(_) => {}
+        }
+        Ok(None)
     }
 
     /// The object as it is to be in the target.

@@ -14,6 +14,7 @@ use super::revive::revive;
 use super::survey::{Survey, calls, inventories};
 use super::{COMPARING, Request, Result, examine, marks, obstacles};
 use crate::conditions::{AGENTS_CONNECTED, READY, UP_TO_DATE, is_true};
+use crate::context::Context;
 use crate::crd::{ControlPlane, NodePool};
 use crate::deliver::{self, Delivery, NodeState, Program, Ssh};
 use crate::domain::shell_word;
@@ -26,7 +27,7 @@ use crate::ops::manifest::Manifest;
 use crate::ops::operator::{Installed, Operator};
 use crate::ops::seed::Seed;
 use crate::ops::state::State;
-use crate::ops::transfer::transfer;
+use crate::ops::transfer::{Origin, transfer};
 use crate::ops::wait::Waiter;
 
 /// Returns what to tell the user.
@@ -36,9 +37,7 @@ pub(crate) async fn take_over(
     ssh: &Ssh,
 ) -> Result<String> {
     let context = &ssh.context;
-    obstacles::of_manifest(&manifest)?;
-    apply::check(&manifest)?;
-    apply::note(&mut manifest);
+    check(context, &mut manifest)?;
     let (name, namespace) = (
         manifest.control_planes[0].name_any(),
         manifest.namespace().unwrap_or_default(),
@@ -81,7 +80,11 @@ pub(crate) async fn take_over(
     context
         .step("mark kube-proxy", marks::kube_proxy(&workload, &review))
         .await?;
-    let store = transfer(capsule(&manifest, &review)?, None, &seed);
+    let store = transfer(
+        capsule(&manifest, &review)?,
+        Origin::Stored(Some(&manifest)),
+        &seed,
+    );
     let said = context.step("store the keys", store).await?;
     context
         .step("read the keys back", read_back(&seed, &survey, &mut review))
@@ -94,12 +97,28 @@ pub(crate) async fn take_over(
             settled(&seed, &manifest, review.renews),
         )
         .await?;
-    let Some(state) = state else {
-        return Ok(said);
-    };
-    let save = async || state.refresh(&seed.client(), &name, &namespace).await;
-    Waiter::new(context, &name, TIMEOUT).until(save).await?;
-    Ok(state.summary(&name))
+    match state {
+        Some(state) => save(&state, &seed, &name).await,
+        None => Ok(said),
+    }
+}
+
+fn check(context: &Context, manifest: &mut Manifest) -> Result<()> {
+    for text in &manifest.skipped {
+        context.say("warning", text);
+    }
+    obstacles::of_manifest(manifest)?;
+    apply::check(manifest)?;
+    apply::note(manifest);
+    Ok(())
+}
+
+/// Fills the state directory. Returns what to tell the user.
+async fn save(state: &State, seed: &Seed, name: &str) -> Result<String> {
+    let (context, client) = (&seed.context, seed.client());
+    let refresh = async || state.refresh(context, &client, name, &seed.namespace).await;
+    Waiter::new(context, name, TIMEOUT).until(refresh).await?;
+    Ok(state.summary(name))
 }
 
 /// An earlier run may have stored other leaves than this one has issued.

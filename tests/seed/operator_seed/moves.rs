@@ -279,7 +279,7 @@ fn the_keys_that_an_earlier_seedbed_up_has_kept_still_open() {
         let mut object = control_plane("prod");
         object["spec"]["agent"] = json!({"enabled": true});
         user.write("cluster.yaml", object.to_string())?;
-        a.control_plane(object).await?;
+        a.control_plane(object.clone()).await?;
         a.published("prod").await?;
         let copy = a.api::<Secret>().get(&copy_name(&a).await?).await?;
         let (before, founding) = (keys(&a).await?, a.founded("prod").await?);
@@ -313,7 +313,12 @@ fn the_keys_that_an_earlier_seedbed_up_has_kept_still_open() {
         user.runs(&line)?;
         has_keys(&b, &before).await?;
         ensure!(b.founded("prod").await? == founding, "it was founded again");
-        Ok(())
+
+        // Only the same request counts as done.
+        user.runs(&line)?;
+        object["spec"]["scheduler"] = json!({"extraArgs": [{"name": "v", "value": "4"}]});
+        user.write("cluster.yaml", object.to_string())?;
+        user.is_refused(&line, "+ spec.scheduler.extraArgs")
     });
 }
 
