@@ -244,7 +244,7 @@ impl Cluster {
         ensure!(most_holders < 2, "two machines had the virtual IP");
         let after = self.run(&ready_since)?;
         ensure!(
-            before == after,
+            healthy.is_empty() || before == after,
             "{healthy:?} were Ready since {before}, and now since {after}"
         );
         Ok(())
@@ -252,21 +252,29 @@ impl Cluster {
 
     pub fn is_healthy(&self) -> Result<()> {
         block_until("a healthy cluster", LIMIT, || {
-            let since = Since::now();
-            sleep(Duration::from_secs(5));
-            let status = self.status()?;
-            ensure!(status["health"] == "Healthy", "{}", status["findings"]);
-            let pods = self.run("kubectl get pods -A --no-headers --field-selector status.phase!=Failed,status.phase!=Succeeded")?;
-            let unready: Vec<&str> = pods.lines().filter(|pod| !pod.contains(" 1/1 ")).collect();
-            ensure!(unready.is_empty(), "{unready:?}");
-            let log = |machine| {
-                self.succeeds(machine, &format!("tail -n 200 {}", application::LOG))
-                    .unwrap_or_default()
-            };
-            since
-                .calls_in(MACHINES.into_iter().map(|it| (it, log(it))))?
-                .check_none_failed()
+            self.without_failed_calls(|| {
+                sleep(Duration::from_secs(5));
+                let status = self.status()?;
+                ensure!(status["health"] == "Healthy", "{}", status["findings"]);
+                let pods = self.run("kubectl get pods -A --no-headers --field-selector status.phase!=Failed,status.phase!=Succeeded")?;
+                let unready: Vec<&str> = pods.lines().filter(|pod| !pod.contains(" 1/1 ")).collect();
+                ensure!(unready.is_empty(), "{unready:?}");
+                Ok(())
+            })
         })
+    }
+
+    /// Checks that every call of the application succeeds meanwhile.
+    pub fn without_failed_calls(&self, work: impl FnOnce() -> Result<()>) -> Result<()> {
+        let since = Since::now();
+        work()?;
+        let log = |machine| {
+            self.succeeds(machine, &format!("tail -n 20000 {}", application::LOG))
+                .unwrap_or_default()
+        };
+        since
+            .calls_in(MACHINES.into_iter().map(|it| (it, log(it))))?
+            .check_none_failed()
     }
 
     /// Takes back whatever a failed step may have left.

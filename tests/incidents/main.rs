@@ -8,10 +8,12 @@
     reason = "a test fails by panicking, and waits for real processes"
 )]
 
+mod changes;
 mod cluster;
 mod endpoint;
 mod etcd;
 mod machines;
+mod slips;
 
 use std::time::Instant;
 
@@ -56,6 +58,11 @@ const STEPS: &[Step] = steps![
     endpoint::dead_webhook [],
     endpoint::hung_virtual_ip [],
     endpoint::deleted_virtual_ip [4],
+    changes::new_argument [],
+    changes::new_keys [],
+    slips::stale_file [],
+    slips::interrupted_restore [1, 2, 3, 4],
+    slips::lost_quorum_in_a_rotation [1, 2, 3, 4],
     // It leaves the cluster without a virtual IP.
     endpoint::lost_endpoint [4],
 ];
