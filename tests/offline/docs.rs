@@ -254,7 +254,12 @@ fn pages_for_bad_days_show_real_output() {
     let printed: String = files
         .map(|name| read(format!("tests/golden/days/{name}")))
         .collect();
-    for page in ["troubleshooting", "disaster-recovery", "rotation"] {
+    for page in [
+        "troubleshooting",
+        "disaster-recovery",
+        "rotation",
+        "changes",
+    ] {
         let sessions = blocks(&read(format!("docs/{page}.md")), "console").concat();
         assert!(!sessions.is_empty(), "{page} shows no output");
         for line in sessions

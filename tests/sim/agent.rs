@@ -23,7 +23,7 @@ mod restore;
 #[derive(Clone)]
 pub struct Agent {
     pub host: host::Host,
-    restore: restore::Restore,
+    pub restore: restore::Restore,
     pub backups: backups::Backups,
     pub is_stopped: bool,
     /// Static pods and the kubelet do not start with new files, and get their old ones back.
@@ -163,7 +163,7 @@ pub fn serve(world: &mut World, name: &str, request: &http::Request<Bytes>) -> R
     let (machine, now) = (&world.machines[name], world.clock.now());
     let agent = machine.agent.as_ref().unwrap();
     match (request.method().as_str(), request.uri().path()) {
-        ("GET", "/v1/report") => host::report(machine, request.uri().query(), now),
+        ("GET", "/v1/report") => host::report(world, machine, request.uri().query(), now),
         ("POST", "/v1/host-changes") => host::change(world, name, request.body()),
         ("POST", "/v1/confirmations") => host::confirm(world, name, request.body()),
         ("POST", "/v1/rejoin") => host::rejoin(world, name, request.body()),

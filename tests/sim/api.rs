@@ -15,6 +15,7 @@ use http_body::Frame;
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full, StreamBody};
 use jiff::Timestamp;
+use seedbed::runtime::permissions::{PERMISSIONS, Permission};
 use serde_json::{Map, Value, json};
 
 use crate::store::{Change, Id, Object, Store, items};
@@ -169,6 +170,28 @@ impl Request {
         respond(200, object.bytes(self.only_metadata))
     }
 
+    /// The operator only logs some refusals, so a request that its Role does not allow fails the test.
+    pub fn check_permission(&self) {
+        let verb = match self.method {
+            Method::GET if self.query.contains_key("watch") => "watch",
+            Method::GET if self.id.name.is_empty() => "list",
+            Method::GET => "get",
+            Method::POST => "create",
+            Method::PUT => "update",
+            Method::PATCH => "patch",
+            _ => "delete",
+        };
+        let parts = [plural(self.id.kind)]
+            .into_iter()
+            .chain(self.subresource.clone());
+        let resource = Vec::from_iter(parts).join("/");
+        let allows = |it: &Permission| it.resource == resource && it.verbs.contains(&verb);
+        assert!(
+            PERMISSIONS.iter().any(allows),
+            "the operator may not {verb} {resource}"
+        );
+    }
+
     /// Answers a request that does not write.
     pub fn read(&self, store: &mut Store) -> Result<Response, Failure> {
         if self.method != Method::GET {
@@ -179,6 +202,14 @@ impl Request {
             return Ok(respond(200, self.stored(store)?.bytes(self.only_metadata)));
         }
         Ok(match self.query.contains_key("watch") {
+            // After a restore, the watcher has seen changes that the store has not had.
+            true if self.query["resourceVersion"].parse::<usize>().unwrap() > store.version() => {
+                return Err(Failure(
+                    410,
+                    "Expired",
+                    "too old resource version".to_owned(),
+                ));
+            }
             true => self.watch(store),
             false => self.list(store),
         })

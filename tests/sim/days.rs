@@ -160,7 +160,9 @@ fn a_rotation_raises_no_alarm() {
         alarms.retain(|it| it["reason"] != "AwaitingApproval" && it["reason"] != "KeysNotSaved");
         assert!(alarms.is_empty(), "{alarms:#?}");
         assert!(findings.iter().any(|it| it["reason"] == "Rotating"));
-        check_text("days/rotation", &as_typed(user, &said_by(user, "rotate")));
+        let random = Regex::new("prod: its keys are encrypted .*\n|Backup .*\n").unwrap();
+        let said = as_typed(user, &said_by(user, "rotate"));
+        check_text("days/rotation", &random.replace_all(&said, ""));
     });
 }
 

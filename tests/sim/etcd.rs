@@ -138,9 +138,12 @@ impl Etcd {
         self.revision /= 2;
     }
 
-    /// Becomes a cluster with these IDs, whose only member has this name.
-    pub fn found_anew(&mut self, id: ClusterId, member: MemberId, name: &str) {
-        self.members.retain(|one| one.name == name);
+    /// Becomes a cluster with these IDs, whose only member has this name. A blank server has not been a member before.
+    pub fn found_anew(&mut self, id: ClusterId, member: MemberId, name: &str, peer_url: &str) {
+        self.members.clear();
+        self.add(name, peer_url, false);
+        self.last_id -= 1;
+        self.start(name, peer_url);
         (self.id, self.members[0].id, self.leader) = (id, member, None);
     }
 

@@ -2,7 +2,7 @@
 //! installed it, and only while the cluster has an API. `tests/seed` does the same to `move`.
 
 use crate::seed::Seed;
-use crate::user::{SERVERS, User, with_user};
+use crate::user::{SERVERS, User, assert_says, with_user};
 
 #[test]
 fn up_and_then_restore_go_on_after_any_step() {
@@ -61,6 +61,24 @@ fn adopt_goes_on_after_any_step() {
         assert_eq!(user.servers.deliveries(), [1; 3]);
         assert_eq!(user.status("EtcdCluster", "/clusterID"), old);
         assert!(!user.said().contains("restarts "), "{}", user.said());
+
+        user.edit(
+            "  replicas: 3",
+            "  replicas: 3\n  backup: {machines: {}, recipients: [RECIPIENT]}"
+                .replace("RECIPIENT", &user.recipient)
+                .as_str(),
+        );
+        let error = user
+            .runs("adopt -f FILE --state STATE --yes")
+            .await
+            .unwrap_err();
+        assert_says(
+            &error,
+            &[
+                "with other values than this manifest",
+                "+ spec.backup.machines",
+            ],
+        );
     });
 }
 

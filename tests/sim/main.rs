@@ -7,6 +7,7 @@
 //!
 //! A [`user`] runs commands in the same world, reaches its machines as [`servers`], and has a cluster that is its [`own_seed`].
 //! [`interrupted`] ends commands early, [`days`] checks what they say, and [`walks`] mixes them with [`incident`]s at random.
+//! [`reviews`], [`restores`] and [`rotations`] check that commands do what was asked, and show it first.
 #![allow(
     clippy::large_futures,
     clippy::unwrap_used,
@@ -31,7 +32,10 @@ mod kstatus;
 mod machine;
 mod network;
 mod own_seed;
+mod restores;
+mod reviews;
 mod rotation;
+mod rotations;
 mod script;
 mod seed;
 mod servers;

@@ -50,8 +50,10 @@ where
 
 pub fn seed_client(world: Shared) -> Client {
     client(move |request| {
-        let served =
-            Request::parse(&request).and_then(|request| seed::serve(&mut world.lock(), &request));
+        let served = Request::parse(&request).and_then(|request| {
+            request.check_permission();
+            seed::serve(&mut world.lock(), &request)
+        });
         ready(Ok(served.unwrap_or_else(Failure::response)))
     })
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::Method;
 use jiff::{SignedDuration, Timestamp};
+use seedbed::machine::virtual_ip::FORWARDER;
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
@@ -66,6 +67,7 @@ impl World {
     pub fn go_back_to(&mut self, data: &Data) {
         self.seed = data.seed.clone();
         *self.workload() = data.workload.clone();
+        self.has_gone_back = true;
     }
 
     /// Members with a quorum catch up, and the others keep what they had when they stopped.
@@ -127,6 +129,10 @@ impl World {
     /// Lets the kubelets and Kubernetes' controllers work for a moment. Returns whether an operator leads.
     pub fn tick(&mut self) -> bool {
         self.settle();
+        // The operator stops with its API.
+        if std::mem::take(&mut self.has_gone_back) {
+            return false;
+        }
         let serving = self.machines.values().find(|it| self.is_ready(it));
         let Some(serving) = serving.filter(|_| !self.is_full()) else {
             return false;
@@ -156,7 +162,7 @@ impl World {
             let beats = self.machines.get(name).is_some_and(|it| {
                 // The kubelet of a server uses its own API server.
                 let has_api = if it.is_worker() {
-                    self.has_endpoint()
+                    self.has_endpoint() || it.disk.file(FORWARDER).is_some()
                 } else {
                     self.is_ready(it)
                 };

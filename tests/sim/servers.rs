@@ -76,6 +76,11 @@ impl Servers {
             .collect()
     }
 
+    pub fn has_restore_lock(&self) -> bool {
+        let states = self.states.lock().unwrap();
+        states.values().any(|state| !state.restore_lock.is_empty())
+    }
+
     fn answer(&self, destination: &str, script: Script<'_>) -> String {
         let Script {
             text,
@@ -103,13 +108,11 @@ impl Servers {
                 (machine.is_registered, machine.is_kubelet_stopped) = (false, false);
             }
             _ if text.contains("stat -c '%n %s'") => return backups(machine),
-            include_str!("../../src/ops/up/attempt.sh") => match arguments {
-                ["begin", _, note] if machine.is_none() => {
-                    state.founding = Some((*note).to_owned())
-                }
-                ["end"] => state.founding = None,
-                _ => {}
-            },
+            include_str!("../../src/ops/up/attempt.sh") => attempt(machine, state, arguments),
+            include_str!("../../src/ops/rescue/withdraw.sh") => {
+                let agent = world.machines.get_mut(&name).unwrap().agent.as_mut();
+                agent.unwrap().restore.staged = None;
+            }
             // No simulated machine lacks a program.
             r#"s=$(cat) && eval "$s""# => {}
             r#"[ ! -e "$1/$2" ] || echo yes"# => {
@@ -230,6 +233,14 @@ fn silent(world: &World, targets: &[&str]) -> String {
         found.is_none_or(|(_, it)| it.listener(port.parse().unwrap()).is_none())
     };
     lines("silent", targets.iter().filter(is_silent))
+}
+
+fn attempt(machine: Option<&Machine>, state: &mut State, arguments: &[&str]) {
+    match arguments {
+        ["begin", _, note] if machine.is_none() => state.founding = Some((*note).to_owned()),
+        ["end"] => state.founding = None,
+        _ => {}
+    }
 }
 
 fn backups(machine: Option<&Machine>) -> String {

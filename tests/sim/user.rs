@@ -30,9 +30,20 @@ const SECOND: Duration = Duration::from_secs(1);
 /// Simulated seconds that one run of a command may take.
 const LONGEST: u32 = 1800;
 
-/// The user agrees to everything.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub enum Answers {
+    #[default]
+    Yes,
+    No,
+    /// A script runs the command.
+    Nobody,
+}
+
 #[derive(Default)]
 pub struct Terminal {
+    answers: Mutex<Answers>,
+    /// A command ends after the step whose name begins with this.
+    last_step: Mutex<Option<String>>,
     /// What commands have said, and what the operator has done.
     lines: Mutex<String>,
     steps: Mutex<Option<Vec<String>>>,
@@ -56,6 +67,9 @@ impl Reporter for Terminal {
 
     fn ask(&self, question: &str) -> io::Result<String> {
         self.say("question", question);
+        if *self.answers.lock().unwrap() != Answers::Yes {
+            return Ok(String::new());
+        }
         let name = question
             .strip_suffix(" to go on:")
             .and_then(|it| it.rsplit(' ').next());
@@ -63,10 +77,14 @@ impl Reporter for Terminal {
     }
 
     fn is_attended(&self) -> bool {
-        true
+        *self.answers.lock().unwrap() != Answers::Nobody
     }
 
     fn finished(&self, step: &str, _: Duration) -> bool {
+        let is_last = |last: &mut String| step.starts_with(&**last);
+        if self.last_step.lock().unwrap().take_if(is_last).is_some() {
+            return false;
+        }
         let mut steps = self.steps();
         let lacking = steps
             .as_mut()
@@ -107,7 +125,7 @@ impl Connector for Laptop {
 
 pub struct User {
     home: TempDir,
-    recipient: String,
+    pub recipient: String,
     pub terminal: Arc<Terminal>,
     pub servers: Arc<Servers>,
     pub simulation: Simulation,
@@ -168,6 +186,9 @@ impl User {
             "FILE" => "cluster.yaml",
             "STATE" => "prod.seedbed",
             "IDENTITY" => "identity.txt",
+            "OLD" => "old.yaml",
+            "OTHER" => "other.seedbed",
+            "OFFSITE" => "offsite",
             _ => "",
         })
     }
@@ -186,8 +207,8 @@ impl User {
 
     pub fn adds_an_argument(&self) {
         self.edit(
-            "  addons:",
-            "  apiServer: {extraArgs: [{name: event-ttl, value: 2h}]}\n  addons:",
+            "    extraArgs:\n",
+            "    extraArgs:\n    - {name: event-ttl, value: 2h}\n",
         );
     }
 
@@ -221,14 +242,16 @@ impl User {
             defaults += " --binary /bin/true";
         }
         if has_file
-            && ["up", "restore", "status"].contains(&command)
+            && ["up", "restore", "status", "kubeconfig"].contains(&command)
             && !line.contains("--identity")
         {
             defaults += " --identity IDENTITY";
         }
         let word = |word: &str| match word {
             "KEY" => self.recipient.clone(),
-            "FILE" | "STATE" | "IDENTITY" => self.file(word).display().to_string(),
+            "FILE" | "STATE" | "IDENTITY" | "OLD" | "OTHER" | "OFFSITE" => {
+                self.file(word).display().to_string()
+            }
             _ => word.to_owned(),
         };
         format!("seedbed {line}{defaults}")
@@ -242,7 +265,7 @@ impl User {
         let (words, terminal) = (self.words(line), Arc::clone(&self.terminal));
         // As if it were exported. The other commands refuse the flag, or have no use for it.
         let kubeconfig = self.file("STATE").join("kubeconfig");
-        let has_seed = kubeconfig.exists() && !line.contains(" -f ");
+        let has_seed = kubeconfig.exists() && (!line.contains(" -f ") || line.starts_with("plan "));
         let context = Context {
             connector: Arc::new(Laptop {
                 world: self.simulation.world.clone(),
@@ -283,6 +306,47 @@ impl User {
         done.unwrap_or_else(|_| panic!("{}", self.said()))
     }
 
+    /// Whether a command succeeds if its questions get these `answers`, and all that it has said.
+    pub async fn tries(&mut self, line: &str, answers: Answers) -> (bool, String) {
+        *self.terminal.answers.lock().unwrap() = answers;
+        let start = self.said().len();
+        let done = self.runs(line).await;
+        *self.terminal.answers.lock().unwrap() = Answers::Yes;
+        (done.is_ok(), self.said().split_off(start))
+    }
+
+    /// Presses Ctrl-C after the step whose name begins with `step`.
+    pub async fn interrupts(&mut self, line: &str, step: &str) {
+        *self.terminal.last_step.lock().unwrap() = Some(step.to_owned());
+        let done = self.runs(line).await;
+        assert!(
+            done.is_err_and(|it| it.starts_with("stopped after")),
+            "{}",
+            self.said()
+        );
+    }
+
+    /// Copies a file, or the files of a directory.
+    pub fn copies(&self, from: &str, to: &str) {
+        let (from, to) = (self.file(from), self.file(to));
+        let Ok(entries) = std::fs::read_dir(&from) else {
+            return std::fs::copy(from, to).map(drop).unwrap();
+        };
+        std::fs::create_dir_all(&to).unwrap();
+        for entry in entries.flatten().filter(|it| it.path().is_file()) {
+            std::fs::copy(entry.path(), to.join(entry.file_name())).unwrap();
+        }
+    }
+
+    /// The reasons of the findings of `seedbed status`.
+    pub async fn finds(&self) -> Vec<String> {
+        let findings = self.looks().await["findings"].take();
+        let findings = findings.as_array().unwrap().iter();
+        findings
+            .map(|it| it["reason"].as_str().unwrap().to_owned())
+            .collect()
+    }
+
     /// The JSON of a plain `seedbed status`. No time passes in the world.
     pub async fn looks(&self) -> Value {
         let said = self.command("status prod -o json").await;
@@ -309,5 +373,12 @@ impl User {
                 self.watched.get_or_insert_default().push(seen);
             }
         }
+    }
+}
+
+#[track_caller]
+pub fn assert_says(said: &str, phrases: &[&str]) {
+    for phrase in phrases {
+        assert!(said.contains(phrase), "no {phrase:?} in:\n{said}");
     }
 }

@@ -161,6 +161,14 @@ impl Workload {
             });
             self.store.put(&deployment.id, running, now);
         }
+        for set in self.store.all("DaemonSet").cloned().collect::<Vec<_>>() {
+            let mut running = set.json();
+            running["status"] = json!({
+                "observedGeneration": set["metadata"]["generation"], "currentNumberScheduled": 0, "desiredNumberScheduled": 0,
+                "numberMisscheduled": 0, "numberReady": 0,
+            });
+            self.store.put(&set.id, running, now);
+        }
     }
 
     pub fn publish_front_proxy(&mut self, bundle: &str, now: Timestamp) {

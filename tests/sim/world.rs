@@ -30,6 +30,8 @@ pub struct World {
     pub agents_take: Duration,
     /// The API servers on the machines serve the objects of the seed, too.
     pub is_own_seed: bool,
+    /// A restore has just replaced the data.
+    pub has_gone_back: bool,
     /// After so many writes of Secrets, the operator is as good as dead: the seed takes no write any more.
     pub secret_writes_left: Option<u32>,
     /// So many more writes to machines are answered. The next one is carried out, and its reply is lost.
@@ -63,6 +65,7 @@ impl World {
             workloads: BTreeMap::new(),
             agents_take: Duration::ZERO,
             is_own_seed: false,
+            has_gone_back: false,
             secret_writes_left: None,
             replies_left: None,
             snapshots: Vec::new(),

@@ -1,9 +1,12 @@
 //! What an agent does on its host: host files and their notes, reboots, and a new etcd member on an old disk.
 
+use std::net::SocketAddr;
+
 use jiff::Timestamp;
-use seedbed::machine::host::{HostChange, HostReport};
+use seedbed::machine::host::{HostChange, HostReport, Reach};
 use seedbed::machine::member::MemberReport;
 use seedbed::machine::notes::{Confirmation, is_optional_key, note_path};
+use seedbed::machine::virtual_ip::{FORWARDER, NODE_LOCAL};
 use seedbed::machine::{Change, ETCD_GUARD, ReportedFile, keys};
 use serde_json::json;
 
@@ -19,11 +22,29 @@ pub struct Host {
     notes: Vec<ReportedFile>,
 }
 
-pub fn report(machine: &Machine, query: Option<&str>, now: Timestamp) -> Response {
+/// What a machine finds at `HOST:PORT`. Its own forwarder runs once it has the settings.
+fn reach(world: &World, machine: &Machine, at: &str) -> Reach {
+    let answers = match at.parse::<SocketAddr>() {
+        Ok(NODE_LOCAL) => machine.disk.file(FORWARDER).is_some(),
+        Ok(at) => world
+            .machine_at(at.ip())
+            .is_some_and(|(_, it)| it.listener(at.port()).is_some()),
+        Err(_) => false,
+    };
+    if answers {
+        Reach::Reached
+    } else {
+        Reach::Silent
+    }
+}
+
+pub fn report(world: &World, machine: &Machine, query: Option<&str>, now: Timestamp) -> Response {
+    let query = || query.unwrap_or_default().split('&');
+    let trials = query().filter_map(|part| part.strip_prefix("reach="));
     let agent = machine.agent.as_ref().unwrap();
     let mut report = agent.report(machine, now);
     report.files.extend(agent.host.notes.iter().cloned());
-    let host = query.filter(|query| *query == "boot").map(|_| HostReport {
+    let host = query().find(|part| *part == "boot").map(|_| HostReport {
         booted: agent.host.rebooted.or(Some(machine.booted_at)),
         reboot_required: agent.host.reboot_required,
         ..HostReport::default()
@@ -40,6 +61,7 @@ pub fn report(machine: &Machine, query: Option<&str>, now: Timestamp) -> Respons
         .map(|text| serde_json::from_slice::<keys::Keys>(&text).unwrap());
     report["host"] = json!(HostReport {
         api_server_version,
+        reach: trials.map(|at| reach(world, machine, at)).max(),
         keys: keys.unwrap_or_default().steps,
         ..host.unwrap_or_default()
     });

@@ -16,7 +16,7 @@ use crate::world::World;
 #[derive(Clone, Default)]
 pub struct Restore {
     report: RestoreReport,
-    staged: Option<Staging>,
+    pub staged: Option<Staging>,
     /// The snapshot that it was sent.
     received: Bytes,
 }
@@ -93,7 +93,9 @@ pub fn take(world: &mut World, name: &str, body: &[u8]) -> Response {
                 ClusterId(id(&member.to_be_bytes())),
                 MemberId(member),
                 &order.member,
+                &staged.peer_url,
             );
+            (machine.data_of, machine.keeps_data_of) = (Some(order.member), None);
             "moves its data aside, and starts the new cluster"
         }
     };
