@@ -15,7 +15,7 @@ default   offline
 default   sim
 default   seed      crd_admission lease operator_seed::publication operator_seed::repair
 default   formats
-default   e2e       servers::two_commands rescue::one_command
+default   e2e       rescue::one_command
 lint      lints
 search    membership_search
 oracles   oracles
@@ -26,7 +26,7 @@ e2e       e2e       rest
 recovery  e2e       rescue temporary_seed restore moves membership reprovision
 incidents incidents
 workloads e2e       workloads flux
-servers   e2e       awkward_servers awkward_backups servers::up_says
+servers   e2e       awkward_servers awkward_backups servers::up_says servers::two_commands
 endpoints e2e       endpoints runtime
 rotation  sim       rotation
 rotation  e2e       rotation
