@@ -97,26 +97,26 @@ fn the_testbed_is_compiled_once() {
     );
 }
 
-/// Each target has a suite that takes whatever no other one names, so a new module cannot be forgotten.
+/// `tests/run.sh` finds a test without a suite, but only in the targets that it compiles, and no name that is left over.
 #[test]
 fn every_test_is_run() {
-    let script = std::fs::read_to_string(root().join("tests/run.sh")).unwrap();
-    let (_, table) = script.split_once("cat <<'SUITES'\n").unwrap();
-    let rows = table.lines().take_while(|line| *line != "SUITES");
-    let rows: Vec<Vec<&str>> = rows.map(|row| row.split_whitespace().collect()).collect();
+    let config = std::fs::read_to_string(root().join(".config/nextest.toml")).unwrap();
+    let (suites, _) = config.split_once("[test-groups]").unwrap();
     for (target, modules) in test_targets() {
-        let rows = || rows.iter().filter(|row| row.get(1) == Some(&&*target));
-        for filter in rows().flat_map(|row| &row[2..]) {
-            let module = filter.split("::").next().unwrap();
-            assert!(
-                modules.contains(module) || module == "rest",
-                "{target} has no {module}"
+        let binary = format!("binary({target})");
+        assert!(suites.contains(&binary), "no suite runs {target}");
+        let filters = config.lines().filter(|line| line.contains(&binary));
+        for pattern in filters.flat_map(|line| line.split("test(/^").skip(1)) {
+            let (pattern, _) = pattern.split_once('/').unwrap();
+            // Either `module::(test|test)`, or alternatives that each begin with a module.
+            let names = pattern.strip_prefix('(').map_or_else(
+                || vec![pattern],
+                |names| names.split('|').collect::<Vec<_>>(),
             );
+            for name in names {
+                let module = name.split([':', ')']).next().unwrap();
+                assert!(modules.contains(module), "{target} has no {module}");
+            }
         }
-        let takes_the_rest = rows().any(|row| row.len() == 2 || row.contains(&"rest"));
-        assert!(
-            takes_the_rest,
-            "no suite of tests/run.sh takes the rest of {target}"
-        );
     }
 }

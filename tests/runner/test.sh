@@ -1,0 +1,124 @@
+#!/usr/bin/env bash
+# Tests the runner and the real suites' filters on a tiny workspace, whose tests pass, fail, crash or hang on demand.
+# Usage: tests/runner/test.sh NEXTEST   (the program, as tests/run.sh has installed it)
+set -euo pipefail
+project=$(realpath "$(dirname "$0")/../..")
+nextest=$(realpath "$1")
+folder=$(mktemp -d)
+running=""
+trap '[ -z "$running" ] || kill -- "-$running"; rm -rf "$folder"' EXIT
+cd "$folder"
+unset RESUME STEPS SEEDBED_SOAK SCENARIO WALKS SEEDBED_{FAULTS,LIVE,LIVE_SEED,MODEL_SEED,MODEL_WALKS}
+export CARGO_TARGET_DIR=$folder/target SEEDBED_CACHE=$folder/cache PROPTEST_RNG_SEED=1 CARGO_TERM_COLOR=never
+
+mkdir -p src tests/{incidents,testbed} cache/tools cache/bin/{etcd-3.6,etcd,containerd,coredns}
+touch cache/bin/{etcd-3.6,etcd,containerd,coredns}/already-built
+ln -s "${nextest%/bin/*}" cache/tools/
+cp -r "$project"/{.config,rust-toolchain.toml} .
+cp -r "$project"/tests/{run.sh,runner} tests/
+ln -s /bin/true tests/testbed/prerequisites.sh
+printf '[package]\nname = "tiny"\nedition = "2024"\n[workspace]\n' >Cargo.toml
+
+cat >act.rs <<'END'
+fn act(name: &str) {
+    use std::io::Write;
+    let mut ran = std::fs::File::options().append(true).create(true).open("ran").unwrap();
+    ran.write_all(format!("{name}\n").as_bytes()).unwrap();
+    let is_told_to = |what| std::env::var(what).is_ok_and(|names| names.split(' ').any(|one| one == name));
+    assert!(!is_told_to("FAIL"), "{name} was told to fail");
+    if is_told_to("CRASH") { std::process::abort() }
+    if is_told_to("HANG") { std::thread::sleep(std::time::Duration::from_secs(600)) }
+}
+END
+target() { # file, MODULE::TEST...
+    local test
+    echo "include!(\"$folder/act.rs\");" >"$1"
+    for test in "${@:2}"; do
+        echo "mod ${test%::*} { #[test] fn ${test#*::}() { crate::act(\"${test%::*}\") } }" >>"$1"
+    done
+}
+target src/lib.rs unit::test
+target tests/offline.rs docs::test
+target tests/sim.rs days::test
+target tests/seed.rs lease::test
+target tests/formats.rs chart::test
+echo '#[test] #[ignore] fn capture() { panic!() }' >>tests/formats.rs
+target tests/e2e.rs rescue::one_command flux::test workloads::test
+for name in etcd machines oracles membership_search; do
+    target "tests/$name.rs"
+done
+target tests/incidents/main.rs
+cat >>tests/incidents/main.rs <<'END'
+/*
+const STEPS: &[Step] = steps![
+    etcd::first [],
+    etcd::second [1, 2],
+];
+*/
+#[test]
+fn every_incident() {
+    use std::io::Write;
+    let say = |line: String| std::io::stderr().write_all(format!("testbed: incident {line}\n").as_bytes()).unwrap();
+    let mut is_well = true;
+    for name in std::env::var("STEPS").unwrap().split(' ') {
+        say(format!("{name} begins"));
+        let has_passed = std::panic::catch_unwind(|| act(name)).is_ok();
+        say(format!("{name} {}", if has_passed { "passed in 61s" } else { "FAILED: why" }));
+        is_well &= has_passed;
+    }
+    assert!(is_well);
+}
+END
+cargo generate-lockfile --quiet --offline
+
+fail() {
+    cat said
+    echo "test of the runner: $*" >&2
+    exit 1
+}
+says() { grep -qE -- "$1" said || fail "it does not say: $1"; }
+expect() { # exit status and last line, tests that run, suite...
+    local status=0
+    : >ran
+    tests/run.sh "${@:3}" >said 2>&1 || status=$?
+    [ "$status: $(tail -n 1 said)" = "$1" ] || fail "expected $1, and the status is $status"
+    [ "$(sort ran | xargs)" = "$2" ] || fail "expected $2 to run, not $(sort ran | xargs)"
+}
+suites=(default incidents workloads)
+all="chart days docs first flux lease rescue second unit workloads"
+
+# It goes on after failures and crashes, and names them.
+FAIL="unit days first rescue" CRASH="lease flux" expect "1: 4 passed, 6 failed" "$all" "${suites[@]}"
+says "unit was told to fail"
+says "rescue was told to fail"
+says "^FAILED: workloads e2e flux::test"
+says "^FAILED, did not end: default seed lease::test"
+says "^ignored: default formats capture"
+says "^incidents +1 +1 +0 +0 +1m01s"
+
+# Passes stand, but not for the full length.
+RESUME=1 expect "0: 10 passed, 0 failed" "days first flux lease rescue unit" "${suites[@]}"
+RESUME=1 expect "0: 2 passed, 0 failed" "" workloads
+RESUME=1 SEEDBED_SOAK=1 expect "0: 2 passed, 0 failed" "flux workloads" workloads
+
+# Without RESUME, everything runs again. An interruption ends the test, and keeps the results so far.
+: >ran
+HANG=workloads setsid tests/run.sh workloads >said 2>&1 &
+running=$!
+for _ in {1..600}; do
+    ! grep -qx workloads ran || break
+    sleep 0.2
+done
+kill -- "-$running"
+! wait "$running" || fail "it has succeeded although it was interrupted"
+running=""
+says "^1 passed, 1 failed"
+RESUME=1 expect "0: 2 passed, 0 failed" workloads workloads
+
+# Mistakes fail the run.
+expect "1: 0 passed, 1 failed" "" no_such_suite
+echo '#[test] fn forgotten() {}' >>tests/e2e.rs
+expect "1: 2 passed, 1 failed" "flux workloads" workloads
+says "^NOT RUN: no-suite e2e forgotten"
+echo mistake >>tests/e2e.rs
+expect "1: 0 passed, 1 failed" "" workloads
