@@ -1,9 +1,8 @@
 //! End-to-end tests with real components: a seed, the operator as the chart installs it, and machines that boot from their
 //! Secrets with cloud-init.
 //!
-//! The tests share two stages, each with a network, a seed and machines. A stage runs one test at a time, which brings up its
-//! own control planes on freshly imaged machines. `tests/run.sh` says which suite runs which tests. Some have
-//! longer parts that only `make soak` runs.
+//! Each test has its own network and machines. `.config/nextest.toml` says which suite runs which tests, and how many run at once;
+//! `cargo test` knows no such limit. Some have longer parts that only `make soak` runs.
 #![allow(
     clippy::disallowed_methods,
     clippy::exit,

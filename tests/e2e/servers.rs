@@ -14,7 +14,7 @@ use testbed::servers::Servers;
 use testbed::wait::{Hopeless, block_until};
 use testbed::{Component, StateDir, checkout};
 
-use crate::stage::{self, MACHINES_LIMIT, tell};
+use crate::stage::{MACHINES_LIMIT, tell};
 use crate::{minimal, rescue, workloads};
 
 const KUBECONFIG: &str = "/root/prod.seedbed/kubeconfig";
@@ -453,7 +453,6 @@ pub struct Site<'a> {
 }
 
 pub fn on_servers(count: u8, virtual_ip: &str, test: impl FnOnce(&Site) -> Result<()>) {
-    let _turn = stage::alone_without_a_stage();
     let state = &StateDir::for_test("servers").unwrap();
     let servers = Servers::start(state, count).unwrap();
     let site = Site {

@@ -1,9 +1,9 @@
-//! The stages that tests share, and the report of a failed test.
+//! The stage of a test, and the report of a failed test.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::ops::Deref;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -58,89 +58,18 @@ pub fn machine(number: u8) -> (String, Ipv4Addr) {
     (format!("cp-{number}"), address)
 }
 
-/// Number of tests that run at the same time. They mostly wait for timeouts and machines.
-const AT_ONCE: usize = 2;
-
-/// Number of tests that run and that wait for their turn, and the stages that these can take over.
-struct Turns {
-    running: usize,
-    waiting: usize,
-    free: Vec<MachineStage>,
-}
-
-static TURNS: Mutex<Turns> = Mutex::new(Turns {
-    running: 0,
-    waiting: 0,
-    free: Vec::new(),
-});
-static ENDED: Condvar = Condvar::new();
-
-/// The turn of a test.
-struct Turn {
-    /// The number of tests that it counts as.
-    size: usize,
-    /// Its stage, once there is one.
-    stage: Option<MachineStage>,
-}
-
-impl Turn {
-    /// Waits until `size` more tests may run.
-    fn wait(size: usize) -> Self {
-        let mut turns = lock(&TURNS);
-        turns.waiting += 1;
-        let turns = ENDED.wait_while(turns, |turns| turns.running + size > AT_ONCE);
-        let mut turns = turns.unwrap_or_else(PoisonError::into_inner);
-        turns.waiting -= 1;
-        turns.running += size;
-        Self {
-            size,
-            stage: turns.free.pop(),
-        }
-    }
-}
-
-impl Drop for Turn {
-    fn drop(&mut self) {
-        let mut turns = lock(&TURNS);
-        turns.running -= self.size;
-        // Drop a stage that no test waits for, because its seed takes CPU.
-        if turns.waiting > turns.free.len() {
-            turns.free.extend(self.stage.take());
-        }
-        ENDED.notify_all();
-    }
-}
-
-/// Runs a test on a shared stage, from which everything of earlier tests is removed. If the test fails, panics with the logs of
-/// the operator, the seed and the machines.
+/// Runs a test on a new stage. If the test fails, panics with the logs of the operator, the seed and the machines.
 pub fn run(test: impl FnOnce(&MachineStage) -> Result<()>) {
-    take_turn(1, test);
-}
-
-/// The same for a test that lets no request fail. It waits until no other one runs: the machines of two tests can keep two slow
-/// CPUs so busy that the load balancer finds no healthy API server.
-pub fn run_alone(test: impl FnOnce(&MachineStage) -> Result<()>) {
-    take_turn(AT_ONCE, test);
-}
-
-/// Waits like [`run_alone`], for a test that brings its own machines. Its turn lasts until the result is dropped.
-pub fn alone_without_a_stage() -> impl Drop {
-    let mut turn = Turn::wait(AT_ONCE);
-    // Their seeds would take CPU.
-    turn.stage = None;
-    lock(&TURNS).free.clear();
-    turn
-}
-
-fn take_turn(size: usize, test: impl FnOnce(&MachineStage) -> Result<()>) {
-    let mut turn = Turn::wait(size);
-    let start = || MachineStage::start().expect("a stage");
-    let stage = &*turn.stage.get_or_insert_with(start);
-    if let Err(error) = stage.clear().and_then(|()| test(stage)) {
+    let stage = MachineStage::start().expect("a stage");
+    if let Err(error) = test(&stage) {
         panic!("{error:#}\n{}", stage.report());
     }
-    // Or they would take CPU from other tests until the next one takes this stage over.
     stage.power_off().expect("all machines off");
+}
+
+/// The same for a test that lets no request fail. `.config/nextest.toml` must not let it run beside another one.
+pub fn run_alone(test: impl FnOnce(&MachineStage) -> Result<()>) {
+    run(test);
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -167,7 +96,7 @@ impl MachineStage {
             .try_for_each(|machine| machine.power_off())
     }
 
-    /// Switches all machines off, and deletes the objects of earlier tests.
+    /// Switches all machines off, and deletes the objects of earlier clusters.
     pub fn clear(&self) -> Result<()> {
         // First, because they take most of the CPU.
         self.power_off()?;
