@@ -74,6 +74,7 @@ fn one_command_repairs_a_lost_quorum() {
                 &format!("{restore} --lost server-1 --lost server-2"),
                 |step| match step {
                     "lock the machines" => others_see_the_restore(site, &status, &restore),
+                    "tell the agents of new certificates" => advises(site, &status, "Continue it:"),
                     _ => Ok(()),
                 },
             )
@@ -331,12 +332,20 @@ fn refuses(site: &Site, line: &str, cause: &str) -> Result<()> {
     Ok(())
 }
 
-/// While a restore is interrupted. A running one would hold the lock on the state directory.
+fn advises(site: &Site, status: &str, next: &str) -> Result<()> {
+    let said = site.fails(status)?;
+    ensure!(said.contains(next), "{said}");
+    Ok(())
+}
+
+/// While a restore is interrupted that has stopped nothing. A running one would hold the lock on the state directory.
 fn others_see_the_restore(site: &Site, status: &str, restore: &str) -> Result<()> {
-    for (lock, next) in [("", "Continue it:"), ("flock prod.seedbed", "Wait for it.")] {
-        let said = site.fails(&format!("{lock} {status}"))?;
-        ensure!(said.contains(next), "{said}");
-    }
+    advises(site, status, "has lost its quorum")?;
+    advises(
+        site,
+        &format!("flock prod.seedbed {status}"),
+        "Wait for it.",
+    )?;
     refuses(
         site,
         &format!("{restore} --state colleague"),
