@@ -97,6 +97,7 @@ pub const EVERYTHING: [Work; 11] = [
     Work::Exec,
 ];
 
+const PODS: &str = "/api/v1/namespaces/kube-system/pods";
 const CONFIG_MAPS: &str = "/api/v1/namespaces/default/configmaps";
 
 impl Work {
@@ -120,20 +121,20 @@ impl Work {
         matches!(self, Self::Write | Self::Read | Self::Watch)
     }
 
-    fn request(self, number: u32) -> http::Result<Request<Body>> {
+    /// `agent` is the name of the pod for [`Work::Exec`].
+    fn request(self, number: u32, agent: &str) -> http::Result<Request<Body>> {
         // Writes in flight have different objects, because the API server repeats a write that conflicts with another one.
         let name = format!("writes-{}", number % 100);
         let write = format!("{CONFIG_MAPS}/{name}?fieldManager=load&force=true");
         let watch = format!("{CONFIG_MAPS}?watch=true");
+        let exec = format!(
+            "{PODS}/{agent}/exec?command=/usr/local/bin/seedbed&command=--version&stdout=true"
+        );
         let (method, path) = match self {
             Self::Write | Self::WriteAnew => (Method::PATCH, write.as_str()),
             Self::Read | Self::ReadAnew => (Method::GET, "/api/v1/namespaces/default"),
             Self::Watch => (Method::GET, watch.as_str()),
-            Self::Exec => (
-                Method::GET,
-                "/api/v1/namespaces/kube-system/pods/seedbed-agent-cp-1/exec\
-                 ?command=/usr/local/bin/seedbed&command=--version&stdout=true",
-            ),
+            Self::Exec => (Method::GET, exec.as_str()),
         };
         let request = Request::builder().method(method).uri(path);
         let request = match self {
@@ -375,6 +376,10 @@ impl Load {
 /// Makes requests until `stop`. A slow one does not delay the others.
 async fn go_on(work: Work, kubeconfig: &Kubeconfig, stop: &CancellationToken) -> Result<Seen> {
     let client = connect(kubeconfig, work).await?;
+    let agent = match work {
+        Work::Exec => first_agent(&client).await?,
+        _ => String::new(),
+    };
     let (pace, at_once) = work.pace();
     let mut next = tokio::time::Instant::now();
     let mut under_way: FuturesUnordered<LocalBoxFuture<'_, Outcome>> = FuturesUnordered::new();
@@ -389,7 +394,7 @@ async fn go_on(work: Work, kubeconfig: &Kubeconfig, stop: &CancellationToken) ->
             }
             () = sleep_until(next), if !is_over && under_way.len() < at_once => {
                 number += 1;
-                under_way.push(ask(&client, work, number).boxed_local());
+                under_way.push(ask(&client, work, number, &agent).boxed_local());
                 // Without longer pauses, API servers on a busy machine would never catch up.
                 next += pace * u32::try_from(under_way.len())?;
                 next = next.max(tokio::time::Instant::now());
@@ -405,14 +410,22 @@ async fn go_on(work: Work, kubeconfig: &Kubeconfig, stop: &CancellationToken) ->
     Ok(seen)
 }
 
+/// The pod of the agent on the first Node.
+async fn first_agent(client: &Client) -> Result<String> {
+    let request = Request::get("/api/v1/nodes?limit=1").body(Vec::new())?;
+    let nodes: serde_json::Value = client.request(request).await?;
+    let node = nodes["items"][0]["metadata"]["name"].as_str();
+    Ok(format!("seedbed-agent-{}", node.context("no Node")?))
+}
+
 /// Makes one request, and sends it again only where client-go would, because an API server that shuts down has said that it
 /// did nothing with it. It then closes the connection, so the load balancer must choose another one.
-async fn ask(client: &Client, work: Work, number: u32) -> Outcome {
+async fn ask(client: &Client, work: Work, number: u32, agent: &str) -> Outcome {
     let (at, mut connection) = (Timestamp::now(), None);
     let attempts = async {
         let (mut was_sent_away, mut was_not_taken) = (false, false);
         loop {
-            let mut request = work.request(number)?;
+            let mut request = work.request(number, agent)?;
             connection = Some(capture_connection(&mut request));
             let response = match client.send(request).await {
                 Err(error) if is_not_taken(&error) && work.keeps_connection() && !was_not_taken => {
