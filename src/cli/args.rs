@@ -82,7 +82,7 @@ impl SiteArgs {
         identity: Option<PathBuf>,
     ) -> Result<Site> {
         let manifest = manifest::as_written(files)?;
-        if context.kubeconfig.is_some() || context.kube_context.is_some() {
+        if context.names_a_cluster() {
             context.say(
                 "warning",
                 "--file uses the state directory, so --kubeconfig and --context have no effect",

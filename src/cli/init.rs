@@ -109,7 +109,7 @@ pub(super) async fn init(
     args: Init,
     out: &mut impl Write,
 ) -> Result<(), Box<dyn Error>> {
-    if context.kubeconfig.is_some() || context.kube_context.is_some() {
+    if context.names_a_cluster() {
         context.say(
             "warning",
             "init asks no seed, so --kubeconfig and --context have no effect",

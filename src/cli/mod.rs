@@ -220,7 +220,7 @@ async fn carry_out(
         Command::Explain(args) => return Box::pin(explain::explain(context, args, out)).await,
         Command::Plan(args) => return Box::pin(plan::plan(context, args, out)).await,
         Command::Operator(settings) => {
-            if context.kubeconfig.is_some() || context.kube_context.is_some() {
+            if context.names_a_cluster() {
                 crate::kube_ext::kubeconfig::choose(seed::reach(context).await?.config);
             }
             Box::pin(crate::operator::run(*settings)).await?;

@@ -57,10 +57,7 @@ pub(super) async fn reset(context: &Context, args: Reset) -> Result<(), Box<dyn 
     };
     let (inventory, seed) = match args.file.zip(object) {
         Some((file, name)) => {
-            if args.namespace.is_some()
-                || context.kubeconfig.is_some()
-                || context.kube_context.is_some()
-            {
+            if args.namespace.is_some() || context.names_a_cluster() {
                 context.say("warning", "--force asks no seed, so --namespace, --kubeconfig and --context have no effect");
             }
             (of_manifest(file, name)?, None)

@@ -42,6 +42,11 @@ pub struct Context {
 }
 
 impl Context {
+    /// Whether `--kubeconfig` or `--context` was given.
+    pub(crate) fn names_a_cluster(&self) -> bool {
+        self.kubeconfig.is_some() || self.kube_context.is_some()
+    }
+
     /// Reports something that stays. A machine may have written the text.
     pub(crate) fn say(&self, about: &str, text: &str) {
         self.reporter.say(about, &untrusted(text, 1024));

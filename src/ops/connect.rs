@@ -107,7 +107,7 @@ pub(crate) struct Reached {
 pub(crate) async fn reach(context: &Context) -> Result<Reached, ConnectError> {
     let (config, others) = match load(context.kubeconfig.as_deref(), context.kube_context.clone()) {
         Ok(loaded) => loaded,
-        Err(why) if context.kubeconfig.is_some() || context.kube_context.is_some() => {
+        Err(why) if context.names_a_cluster() => {
             return Err(ConnectError::Config(why));
         }
         Err(_) => (kubeconfig::infer().await?, Vec::new()),

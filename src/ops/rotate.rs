@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use super::Result;
 use super::cluster::{Cluster, TIMEOUT};
 use super::site::Site;
+use super::state::recipients;
 use super::wait::{Wait, Waiter, milestone, of_status};
 use crate::conditions::{STALLED, is_true};
 use crate::context::Context;
@@ -205,15 +206,6 @@ async fn follow(
             Turn::Done => return Ok(keys),
         }
     }
-}
-
-fn recipients(object: &ControlPlane) -> BTreeSet<&String> {
-    object
-        .spec
-        .backup
-        .iter()
-        .flat_map(|it| &it.recipients)
-        .collect()
 }
 
 /// `unchanged` is the version of the keys before the request.

@@ -234,13 +234,7 @@ impl State {
 
     /// Says who can open the keys that are saved from now on. Returns whether anybody can whom the cluster does not list.
     pub(crate) fn show_recipients(&self, context: &Context, object: &ControlPlane) -> Result<bool> {
-        let listed = BTreeSet::from_iter(
-            object
-                .spec
-                .backup
-                .iter()
-                .flat_map(|it| it.recipients.clone()),
-        );
+        let listed = recipients(object);
         let own = &self.recipients()? - &listed;
         let file = self.file(RECIPIENTS).display().to_string();
         for (keys, source) in [(&listed, "spec.backup.recipients"), (&own, &file)] {
@@ -359,14 +353,14 @@ async fn is_current(
     Ok(keys.steps() == stored.steps() && ca.is_none_or(|ca| ca.certificate_pem == admin.ca_pem))
 }
 
+/// Those of `spec.backup`, as they are written.
+pub(super) fn recipients(object: &ControlPlane) -> BTreeSet<String> {
+    let backups = object.spec.backup.iter();
+    backups.flat_map(|it| it.recipients.clone()).collect()
+}
+
 /// The recipients of its backups. age cannot mix post-quantum keys with others.
 fn of_backups(object: &ControlPlane) -> Vec<String> {
-    let all = object
-        .spec
-        .backup
-        .iter()
-        .flat_map(|backup| &backup.recipients);
-    all.filter(|one| one.parse::<Recipient>().is_ok())
-        .cloned()
-        .collect()
+    let all = recipients(object).into_iter();
+    all.filter(|one| one.parse::<Recipient>().is_ok()).collect()
 }

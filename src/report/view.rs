@@ -164,7 +164,6 @@ pub fn next_kubelet(planned: &PlannedMachine) -> Option<String> {
     version.map(|version| version.to_string())
 }
 
-/// What a phase of a rotation means, for people.
 /// With node-local forwarding, the endpoint's host is only for people. It is often a server's address, and stays in the spec when
 /// that server is replaced. If it may be such an address, these serving API servers can stand in for it. A name has none,
 /// because its owner can point it elsewhere.
@@ -189,6 +188,7 @@ pub(crate) fn api_address(machine: &Machine) -> Option<SocketAddr> {
     Some(SocketAddr::new(machine.address.parse().ok()?, port))
 }
 
+/// What a phase of a rotation means, for people.
 pub fn rotation_step(phase: RotationPhase) -> &'static str {
     match phase {
         RotationPhase::Refused => "the rotation is refused",
