@@ -20,6 +20,14 @@ targets_of() { # suite...
     done | awk '!seen[$0]++'
 }
 
+# The names of the steps of a suite. Most suites have none.
+steps_of() { # suite
+    local file
+    for file in "tests/$1/main.rs" "tests/e2e/$1.rs"; do
+        [ ! -e "$file" ] || sed -n '/^const STEPS/,/^];/ s/^ *\w*::\(\w*\).*/\1/p' "$file"
+    done
+}
+
 if [ "${1:-}" = --list ]; then
     suites | grep -vx default
     exit
@@ -44,7 +52,7 @@ finish() {
     for group in "${asides[@]}"; do
         kill -- "-$group" 2>/dev/null || true
     done
-    others=$(suites | grep -vxF "$(printf '%s\n' "${wanted[@]}")" | xargs) || true
+    others=$(suites | grep -v ^soak- | grep -vxF "$(printf '%s\n' "${wanted[@]}")" | xargs) || true
     [ -z "$others" ] || say "left out: $others. Run one with make test GROUP=NAME, or all with make soak"
     [ "$stopped" = 0 ] || say "stopped early"
     say "results, recorded in $record. RESUME=1 runs only what has not passed"
@@ -129,18 +137,18 @@ plan_suite() { # suite
     local build=tests target also_ignored steps
     [ "$1" != search ] || build=search
     from_build "$build" list --profile "$1" --message-format json >"$work/$1.json"
+    # Steps count as tests.
+    if [ -n "$(steps_of "$1")" ]; then
+        read -ra steps <<<"${STEPS:-$(steps_of "$1" | xargs)}"
+        plan_tests "$1" "$(targets_of "$1")" "${steps[@]}"
+        return
+    fi
     for target in $(targets_of "$1"); do
         also_ignored=false
         case $target in
             # The ignored ones need root.
             lib) [ "$(id -u)" != 0 ] || also_ignored=true ;;
             oracles) [ "${SEEDBED_SOAK:-}" != 1 ] || also_ignored=true ;;
-            # Its steps count as tests.
-            incidents)
-                read -ra steps <<<"${STEPS:-$(sed -n '/^const STEPS/,/^];/ s/^ *\w*::\(\w*\) .*/\1/p' tests/incidents/main.rs | xargs)}"
-                plan_tests "$1" "$target" "${steps[@]:?no steps}"
-                continue
-                ;;
         esac
         jq --raw-output --arg suite "$1" --arg target "$target" --argjson also_ignored "$also_ignored" '
             [."rust-suites"[] | select(.kind == $target or ."binary-name" == $target) | ."binary-name" as $part
@@ -170,6 +178,11 @@ with_nextest() { # suite, part, argument...
 # Runs a command that reads the output of tests. It outlasts an interrupt, to pass on what they print while they end.
 to_the_end() { (trap '' INT TERM && "$@"); }
 
+# The one test of a suite that has steps.
+journey_of() { # suite
+    jq --raw-output '."rust-suites"[].testcases | to_entries[] | select(.value."filter-match".status == "matches").key' "$work/$1.json"
+}
+
 run_part() { # suite, part
     local suite=$1 part=$2 status=0 tests test
     mapfile -t tests < <(pending "$suite" "$part")
@@ -177,11 +190,12 @@ run_part() { # suite, part
     say "$suite $part: ${#tests[@]} to run"
     # The other suites need the Kubernetes releases that the testbed builds.
     export SEEDBED_READY_MADE=helm
-    [[ $suite != default && $suite != incidents && $suite != vm ]] || SEEDBED_READY_MADE+=" kubernetes"
-    local exact=(--exact "${tests[@]}")
-    case $suite-$part in
-        *-e2e | *-etcd | *-machines) with_nextest "$@" "${exact[@]}" | to_the_end note_events "$@" quietly ;;
-        *-incidents) STEPS=${tests[*]} with_libtest "$@" 2>&1 | to_the_end note_events "$@" ;;
+    [[ " default incidents life rotation subnets vm " != *" $suite "* ]] || SEEDBED_READY_MADE+=" kubernetes"
+    local exact=(--exact "${tests[@]}") kind=$part
+    [ -z "$(steps_of "$suite")" ] || kind=steps
+    case $kind in
+        steps) STEPS=${tests[*]} with_libtest "$@" --exact "$(journey_of "$suite")" 2>&1 | to_the_end note_events "$@" ;;
+        e2e | etcd | machines) with_nextest "$@" "${exact[@]}" | to_the_end note_events "$@" quietly ;;
         *)
             case $suite-$part in
                 # These check how long other objects wait, which we promise only for the release build.
@@ -214,6 +228,9 @@ trap 'exit 130' INT
 for suite in "${wanted[@]}"; do
     if ! suites | grep -xF -- "$suite" >/dev/null; then
         echo "there is no suite $suite; choose from: $(suites | xargs)" >&2
+        exit 1
+    elif [[ $suite = soak-* && ${SEEDBED_SOAK:-} != 1 ]]; then
+        echo "the suite $suite takes hours; run it with make soak GROUP=$suite" >&2
         exit 1
     fi
 done

@@ -13,7 +13,7 @@ use testbed::stage::Stage;
 use testbed::wait::block_until;
 
 use crate::minimal;
-use crate::servers::{Site, on_servers};
+use crate::site::{Site, on_servers};
 use crate::stage::{MACHINES_LIMIT, tell};
 
 const LOOK: &str = "seedbed adopt ubuntu@10.0.0.11 >cluster.yaml";
@@ -24,7 +24,7 @@ const CONTROL_PLANE: &str = "controlplanes.seedbed.dev/prod";
 const ADMIN: &str = "kubectl --kubeconfig admin.conf";
 
 #[test]
-fn a_cluster_of_kubeadm_is_adopted_and_given_back_without_a_restart() {
+fn a_cluster_of_kubeadm_is_adopted_and_given_back_without_a_restart() -> Result<()> {
     on_cluster([3, 1], minimal::VERSION, |site| {
         let (laptop, before) = (&site.servers.laptop, Snapshot::of(site)?);
         let kubeconfig = laptop.file("/root/admin.conf");
@@ -94,7 +94,7 @@ fn a_cluster_of_kubeadm_is_adopted_and_given_back_without_a_restart() {
             .shell_output(&format!("kubeadm upgrade diff {}", minimal::VERSION))?;
         ensure!(planned.contains("+    - --v=1"), "{planned}");
         Ok(())
-    });
+    })
 }
 
 fn refuses_before_it_changes_anything(site: &Site) -> Result<()> {
@@ -126,7 +126,7 @@ fn refuses_before_it_changes_anything(site: &Site) -> Result<()> {
 }
 
 #[test]
-fn another_seed_adopts_backs_up_renews_and_replaces_a_member() {
+fn another_seed_adopts_backs_up_renews_and_replaces_a_member() -> Result<()> {
     on_cluster([3, 0], minimal::VERSION, |site| {
         let laptop = &site.servers.laptop;
         let seed = Stage::beside(site.state, laptop)?;
@@ -207,11 +207,11 @@ fn another_seed_adopts_backs_up_renews_and_replaces_a_member() {
         site.servers.servers[0]
             .shell_output("grep -q 'client-key: .*client-current.pem' /etc/kubernetes/kubelet.conf")
             .map(drop)
-    });
+    })
 }
 
 #[test]
-fn an_adopted_cluster_is_upgraded_to_the_next_minor_release_with_its_worker() {
+fn an_adopted_cluster_is_upgraded_to_the_next_minor_release_with_its_worker() -> Result<()> {
     let older = format!("v{}", OLDER_RELEASES[OLDER_RELEASES.len() - 1]);
     on_cluster([3, 1], &older, |site| {
         site.run(&format!("{LOOK} && {ADOPT} && {PLANS}"))?;
@@ -248,11 +248,11 @@ fn an_adopted_cluster_is_upgraded_to_the_next_minor_release_with_its_worker() {
             minimal::VERSION
         );
         site.servers.servers[2].shell_output(&edit).map(drop)
-    });
+    })
 }
 
 #[test]
-fn a_cluster_with_expired_certificates_comes_back_and_goes_back_to_kubeadm() {
+fn a_cluster_with_expired_certificates_comes_back_and_goes_back_to_kubeadm() -> Result<()> {
     on_cluster([1, 1], minimal::VERSION, |site| {
         let server = &site.servers.servers[0];
         server.shell_output(
@@ -292,7 +292,7 @@ fn a_cluster_with_expired_certificates_comes_back_and_goes_back_to_kubeadm() {
             "{ADMIN} -n kube-system get daemonset/kube-proxy deployment/coredns"
         ))
         .map(drop)
-    });
+    })
 }
 
 /// The command that merges `spec` into that of an object.
@@ -301,7 +301,11 @@ fn patch(object: &str, spec: &Value) -> String {
     format!("kubectl -n clusters patch {object} --type merge -p '{patch}'")
 }
 
-fn on_cluster([serving, workers]: [u8; 2], version: &str, test: impl FnOnce(&Site) -> Result<()>) {
+fn on_cluster(
+    [serving, workers]: [u8; 2],
+    version: &str,
+    test: impl FnOnce(&Site) -> Result<()>,
+) -> Result<()> {
     on_servers(serving + workers, "", |site| {
         let began = Instant::now();
         let _balancer = by_kubeadm::cluster(
@@ -315,7 +319,7 @@ fn on_cluster([serving, workers]: [u8; 2], version: &str, test: impl FnOnce(&Sit
             &format!("kubeadm is done after {:.0?}", began.elapsed()),
         );
         test(site)
-    });
+    })
 }
 
 /// Of all servers: the containers that run, the kubelet's process, and the hash, mode and time of each file.

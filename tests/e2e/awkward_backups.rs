@@ -11,11 +11,11 @@ use testbed::s3::{self, S3};
 use testbed::servers::Servers;
 use testbed::wait::block_until;
 
-use crate::servers::{Site, UP, on_servers};
+use crate::site::{Site, UP, on_servers};
 use crate::stage::MACHINES_LIMIT;
 
 #[test]
-fn backups_get_through_a_proxy_to_a_locked_bucket_and_to_a_service() {
+fn backups_get_through_a_proxy_to_a_locked_bucket_and_to_a_service() -> Result<()> {
     build::ensure(Component::S3).unwrap();
     on_servers(1, "", |site| {
         let Servers { jump, servers, .. } = &site.servers;
@@ -52,7 +52,7 @@ fn backups_get_through_a_proxy_to_a_locked_bucket_and_to_a_service() {
         backs_up(site, &inside, &by_name)?;
         ensure!(inside.folder.join("clusters/prod").exists());
         Ok(())
-    });
+    })
 }
 
 /// The images of etcd for Kubernetes 1.34.0 and 1.34.2.

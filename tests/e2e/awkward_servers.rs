@@ -8,7 +8,7 @@ use testbed::rootfs::Software;
 use testbed::servers::Servers;
 use testbed::wait::{Hopeless, block_until};
 
-use crate::servers::{Site, on_servers};
+use crate::site::{Site, on_servers};
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads;
 
@@ -19,7 +19,7 @@ const FLANNEL: &str = "ghcr.io/flannel-io/flannel:v0.28.4";
 const ADD_OLD_DEVICE: &str = "ip link add flannel.1 up type vxlan id 1 dstport 8472 dev eth0";
 
 #[test]
-fn up_refuses_with_the_fix_and_then_works() {
+fn up_refuses_with_the_fix_and_then_works() -> Result<()> {
     on_servers(4, "10.0.0.10", |site| {
         make_awkward(site)?;
         let servers = &site.servers.servers;
@@ -85,12 +85,12 @@ fn up_refuses_with_the_fix_and_then_works() {
         servers[3].shell_output("! journalctl -q | grep ecret$ && ! grep -rs ecret$ /run/seedbed* /var/lib/seedbed /tmp /home")?;
         site.run("kubectl -n seedbed-system get deployment seedbed -o yaml | grep 10.0.0.3:8888")?;
         joins_another_cluster(site)
-    });
+    })
 }
 
 /// After a cluster has been erased, its servers remember who had the virtual IP.
 #[test]
-fn a_virtual_ip_that_was_just_given_up_is_free() {
+fn a_virtual_ip_that_was_just_given_up_is_free() -> Result<()> {
     on_servers(1, "10.0.0.10", |site| {
         site.run("seedbed init ubuntu@10.0.0.11 --virtual-ip 10.0.0.10 >cluster.yaml && fit-to-testbed cluster.yaml")?;
         site.servers.servers[0].shell_output(
@@ -103,11 +103,11 @@ fn a_virtual_ip_that_was_just_given_up_is_free() {
             "{said}"
         );
         Ok(())
-    });
+    })
 }
 
 #[test]
-fn a_port_in_use_does_not_mislead_the_network_check() {
+fn a_port_in_use_does_not_mislead_the_network_check() -> Result<()> {
     on_servers(3, "10.0.0.10", |site| {
         let (used, check) = (
             &site.servers.servers[1],
@@ -130,19 +130,19 @@ fn a_port_in_use_does_not_mislead_the_network_check() {
             "{said}"
         );
         Ok(())
-    });
+    })
 }
 
 /// All of them are one server, so `init` refuses them once each has answered.
 #[test]
-fn a_hundred_logins_get_through_a_jump_host_with_the_default_limits() {
+fn a_hundred_logins_get_through_a_jump_host_with_the_default_limits() -> Result<()> {
     on_servers(1, "", |site| {
         site.run(r"printf 'Host w-*\n  HostName 10.0.0.11\n  User ubuntu\n  ProxyJump ubuntu@198.18.0.3\n' >>.ssh/config")?;
         let said = site.fails("time seedbed init w-0 $(seq -f --worker=w-%g 100)")?;
         tell("awkward", &said);
         ensure!(said.contains("w-0 has no usable address"), "{said}");
         Ok(())
-    });
+    })
 }
 
 fn with_password(arguments: &str) -> String {

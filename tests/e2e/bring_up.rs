@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
+use seedbed::crd::ControlPlane;
 use serde_json::{Value, json};
 use testbed::machine::Machine;
 use testbed::stage::condition_of;
@@ -25,7 +26,7 @@ fn three_machines_that_boot_together_become_a_control_plane() {
 
 fn bring_up(stage: &MachineStage) -> Result<()> {
     let before = deletion::objects(stage)?;
-    let watch = Watch::begin(stage, "seedbed.dev", "v1alpha1", "ControlPlane")?;
+    let watch = Watch::begin::<ControlPlane>(stage)?;
     let operator = stage.operator("seedbed-0")?;
     let cluster = stage.apply(NAME)?;
     let machines = cluster.machines()?;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
+use seedbed::crd::ControlPlane;
 use serde_json::Value;
 use testbed::machine::Machine;
 use testbed::release::Replica;
@@ -36,7 +37,7 @@ pub fn check_no_writes(
     machines: &[Arc<Machine>],
     mut operator: Replica,
 ) -> Result<Replica> {
-    let watch = Watch::begin(cluster.stage, "seedbed.dev", "v1alpha1", "ControlPlane")?;
+    let watch = Watch::begin::<ControlPlane>(cluster.stage)?;
     let seed = cluster.seed_writes()?.len();
     let workload = cluster.workload_requests(machines)?;
     ensure!(

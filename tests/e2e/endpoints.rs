@@ -11,7 +11,7 @@ use testbed::servers::Servers;
 use testbed::wait::block_until;
 use testbed::{Component, by_kubeadm, checkout, progress};
 
-use crate::servers::{Site, UP, on_servers};
+use crate::site::{Site, UP, on_servers};
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads::{application_works, is_healthy, start_application};
 
@@ -20,7 +20,7 @@ const PUBLISHED: &str =
 
 /// Server N is 10.0.N.10, alone in its subnet.
 #[test]
-fn servers_in_different_subnets_die_lose_power_and_are_replaced() {
+fn servers_in_different_subnets_die_lose_power_and_are_replaced() -> Result<()> {
     on_servers(7, "", |site| {
         let servers = &site.servers.servers;
         route(&site.servers)?;
@@ -44,12 +44,12 @@ fn servers_in_different_subnets_die_lose_power_and_are_replaced() {
         site.awaits(PUBLISHED, "10.0.5.10 true")?;
         worker_reaches_the_api(site)?;
         is_healthy(site)
-    });
+    })
 }
 
 /// The build that has made the cluster knows no change of the endpoint.
 #[test]
-fn one_server_of_an_earlier_build_grows_to_three_and_changes_its_endpoint() {
+fn one_server_of_an_earlier_build_grows_to_three_and_changes_its_endpoint() -> Result<()> {
     let mut build = Command::new(checkout().join("tests/formats/build.sh"));
     let earlier = progress::output(build.arg("3")).expect("the earlier build");
     on_servers(4, "", |site| {
@@ -105,11 +105,11 @@ fn one_server_of_an_earlier_build_grows_to_three_and_changes_its_endpoint() {
             .shell_output("grep 'server: https://127.0.0.1:7445' /etc/kubernetes/kubelet.conf")?;
         worker_reaches_the_api(site)?;
         since.calls(servers)?.check_none_failed()
-    });
+    })
 }
 
 #[test]
-fn an_adopted_server_without_an_endpoint_grows_to_three() {
+fn an_adopted_server_without_an_endpoint_grows_to_three() -> Result<()> {
     on_servers(4, "", |site| {
         let servers = &site.servers.servers;
         let version = format!("v{}", Component::Kubernetes.version()?);
@@ -145,7 +145,7 @@ fn an_adopted_server_without_an_endpoint_grows_to_three() {
             ensure!(site.run(renewed)? != before, "it has not renewed its Lease");
             Ok(())
         })
-    });
+    })
 }
 
 /// Gives each server a subnet of its own at every boot, with the jump host as the router.

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, anyhow};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
+use seedbed::crd::EtcdCluster;
 use serde_json::Value;
 use testbed::release::{self, Replica};
 
@@ -91,7 +92,7 @@ fn kill_again_and_again(
     told: &AtomicBool,
 ) -> Result<Replica> {
     let mut random = StdRng::seed_from_u64(seed);
-    let etcds = Watch::begin(stage, "seedbed.dev", "v1alpha1", "EtcdCluster")?;
+    let etcds = Watch::begin::<EtcdCluster>(stage)?;
     let pending = || pending(&etcds, etcd);
     let mut kills = 0;
     while kills < KILLS && !told.load(Ordering::Relaxed) {

@@ -24,8 +24,13 @@ mod kstatus;
 mod minimal;
 #[path = "../support/status_rules.rs"]
 mod status_rules;
+#[path = "../support/steps.rs"]
+mod steps;
 #[path = "../support/user_data.rs"]
 mod user_data;
+
+#[macro_use]
+mod journey;
 
 mod adoption;
 mod agent;
@@ -53,6 +58,7 @@ mod ip_families;
 mod keyless;
 mod kills;
 mod kubelet;
+mod life;
 mod membership;
 mod moves;
 mod node_pools;
@@ -64,9 +70,9 @@ mod reprovision;
 mod rescue;
 mod restore;
 mod rotation;
-mod runtime;
 mod scan;
 mod servers;
+mod site;
 mod stage;
 mod stock_kubeadm;
 mod temporary_seed;

@@ -6,8 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use k8s_openapi::api::core::v1::Secret;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
+use seedbed::crd::EtcdCluster;
 use serde_json::Value;
 use testbed::machine::Machine;
 use testbed::release::Replica;
@@ -43,8 +45,8 @@ fn the_result_is_the_same_however_often_the_operator_is_killed() {
 fn killed_ten_times(stage: &MachineStage, seed: u64) -> Result<()> {
     let name = format!("killed-{seed}");
     let mut random = StdRng::seed_from_u64(seed);
-    let secrets = Watch::begin(stage, "", "v1", "Secret")?;
-    let etcds = Watch::begin(stage, "seedbed.dev", "v1alpha1", "EtcdCluster")?;
+    let secrets = Watch::begin::<Secret>(stage)?;
+    let etcds = Watch::begin::<EtcdCluster>(stage)?;
     let cluster = stage.apply(&name)?;
     let mut live_and_die = |phase: usize, meanwhile: &dyn Fn() -> Result<()>| -> Result<()> {
         let life = LIVES[phase].mul_f64(random.random());

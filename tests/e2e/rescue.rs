@@ -13,14 +13,14 @@ use testbed::checkout;
 use testbed::machine::Machine;
 use testbed::wait::block_until;
 
-use crate::servers::{Site, commands_of_the_readme, on_servers};
+use crate::site::{Site, commands_of_the_readme, on_servers};
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads::{application_works, found};
 
 const BACKUPS: &str = "/var/lib/seedbed/agent/backups";
 
 #[test]
-fn one_command_repairs_a_lost_quorum() {
+fn one_command_repairs_a_lost_quorum() -> Result<()> {
     on_servers(4, "10.0.0.10", |site| {
         let [status, restore] = commands_of_the_manual()?;
         let restore = format!("{restore} --yes");
@@ -89,11 +89,11 @@ fn one_command_repairs_a_lost_quorum() {
         site.run("kubectl get configmap acknowledged")?;
         turn_on_together(&site.servers.servers[..2])?;
         is_whole(site, &status)
-    });
+    })
 }
 
 #[test]
-fn backups_bring_back_old_data_and_a_cluster_that_has_lost_all_servers() {
+fn backups_bring_back_old_data_and_a_cluster_that_has_lost_all_servers() -> Result<()> {
     on_servers(7, "10.0.0.10", |site| {
         let [status, restore] = commands_of_the_manual()?;
         found(site)?;
@@ -139,11 +139,11 @@ fn backups_bring_back_old_data_and_a_cluster_that_has_lost_all_servers() {
         let nodes = site.run("kubectl get configmap saved >/dev/null && kubectl get nodes -o jsonpath={.items[*].metadata.name}")?;
         ensure!(nodes == "server-4 server-5 server-6 server-7", "{nodes}");
         is_whole(site, &status)
-    });
+    })
 }
 
 #[test]
-fn certificates_that_have_expired_while_the_cluster_was_off_are_renewed() {
+fn certificates_that_have_expired_while_the_cluster_was_off_are_renewed() -> Result<()> {
     on_servers(4, "10.0.0.10", |site| {
         let [status, restore] = commands_of_the_manual()?;
         found(site)?;
@@ -192,7 +192,7 @@ fn certificates_that_have_expired_while_the_cluster_was_off_are_renewed() {
         ensure!(site.run(id)? == before, "etcd was restored");
         is_whole(site, &status)?;
         nobody_is_locked_out(site, &cas)
-    });
+    })
 }
 
 fn nobody_is_locked_out(site: &Site, cas: &[KeyPair]) -> Result<()> {

@@ -11,7 +11,7 @@ use testbed::clients::{Changes, Load, SOME};
 use testbed::wait::{Hopeless, block_until};
 use testbed::{Component, by_kubeadm};
 
-use crate::servers::{Site, UP, on_servers};
+use crate::site::{Site, UP, on_servers};
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads::{application_works, start_application};
 
@@ -22,7 +22,7 @@ const CONTAINERS: &str =
 const LIMIT: Duration = Duration::from_mins(15);
 
 #[test]
-fn every_key_is_replaced_under_load() {
+fn every_key_is_replaced_under_load() -> Result<()> {
     on_servers(5, "10.0.0.10", |site| {
         let (laptop, servers) = (&site.servers.laptop, &site.servers.servers[..4]);
         site.run(&format!(
@@ -73,11 +73,11 @@ fn every_key_is_replaced_under_load() {
             renewed_api_servers: 3,
         })?;
         second.check_nothing_failed(Changes::rollouts(1))
-    });
+    })
 }
 
 #[test]
-fn no_restore_and_no_old_copy_brings_a_key_back() {
+fn no_restore_and_no_old_copy_brings_a_key_back() -> Result<()> {
     on_servers(2, "", |site| {
         site.run(&format!("seedbed init ubuntu@10.0.0.11 --worker ubuntu@10.0.0.12 >cluster.yaml && fit-to-testbed cluster.yaml && {UP}"))?;
         start_application(site)?;
@@ -113,11 +113,11 @@ fn no_restore_and_no_old_copy_brings_a_key_back() {
 
         // A copy from the first day has none of the keys. The newest backup has them.
         site.run(&format!("seedbed backup now && rm -r prod.seedbed && cp -r stolen prod.seedbed && {UP} && kubectl get nodes")).map(drop)
-    });
+    })
 }
 
 #[test]
-fn an_adopted_cluster_gets_encryption_longer_lives_and_new_keys() {
+fn an_adopted_cluster_gets_encryption_longer_lives_and_new_keys() -> Result<()> {
     on_servers(2, "", |site| {
         let version = format!("v{}", Component::Kubernetes.version()?);
         let _balancer = by_kubeadm::cluster(site.state, &site.servers, [1, 1], &version)?;
@@ -151,7 +151,7 @@ fn an_adopted_cluster_gets_encryption_longer_lives_and_new_keys() {
         tell("rotation", &site.run(&format!("{ROTATE} --yes"))?);
         is_locked_out(site)?;
         site.run("kubectl wait nodes --all --for condition=Ready && kubectl -n kube-system logs daemonset/kube-proxy").map(drop)
-    });
+    })
 }
 
 fn says(site: &Site, wanted: &str) -> Result<()> {

@@ -7,13 +7,13 @@ use testbed::checkout;
 use testbed::s3::S3;
 use testbed::wait::block_until;
 
-use crate::servers::{Site, commands_of_the_readme, on_servers};
+use crate::site::{Site, commands_of_the_readme, on_servers};
 use crate::stage::{MACHINES_LIMIT, tell};
 
 const STATUS: &str = "seedbed status prod -n clusters";
 
 #[test]
-fn a_spare_server_brings_a_cluster_that_manages_itself_back_to_a_backup() {
+fn a_spare_server_brings_a_cluster_that_manages_itself_back_to_a_backup() -> Result<()> {
     on_servers(4, "10.0.0.10", |site| {
         let manual = Manual::for_seed_on(4)?;
         found(site)?;
@@ -29,11 +29,11 @@ fn a_spare_server_brings_a_cluster_that_manages_itself_back_to_a_backup() {
         let data = site.servers.servers[3].file("/var/lib/etcd/member");
         ensure!(!data.exists(), "the spare server has kept the keys");
         site.run("seedbed backup now prod -n clusters").map(drop)
-    });
+    })
 }
 
 #[test]
-fn a_reinstalled_server_repairs_the_lost_quorum_of_a_cluster_that_manages_itself() {
+fn a_reinstalled_server_repairs_the_lost_quorum_of_a_cluster_that_manages_itself() -> Result<()> {
     on_servers(3, "10.0.0.10", |site| {
         let mut manual = Manual::for_seed_on(3)?;
         let with_delivery = "seedbed deliver prod server-3 -n clusters --yes; seedbed up";
@@ -56,7 +56,7 @@ fn a_reinstalled_server_repairs_the_lost_quorum_of_a_cluster_that_manages_itself
             &format!("{wait} --for=jsonpath={{.status.readyMachines}}=2/3"),
         )?;
         manual.give_back(site)
-    });
+    })
 }
 
 fn found(site: &Site) -> Result<()> {

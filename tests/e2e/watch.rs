@@ -1,12 +1,13 @@
 //! Records every version of all objects of one kind.
 
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::{Context, Result, ensure};
 use futures::StreamExt;
-use kube::Api;
 use kube::core::{ApiResource, DynamicObject};
 use kube::runtime::{WatchStreamExt, watcher};
+use kube::{Api, Resource};
 use serde_json::Value;
 use testbed::netns::Background;
 use testbed::stage::NAMESPACE;
@@ -22,19 +23,25 @@ pub struct Watch {
 }
 
 impl Watch {
-    /// Starts a watch. Returns once it is established.
-    pub fn begin(stage: &MachineStage, group: &str, version: &str, kind: &str) -> Result<Self> {
-        let gvk = kube::core::GroupVersionKind::gvk(group, version, kind);
+    /// Starts a watch in the seed of a stage. Returns once it is established.
+    pub fn begin<K: Resource<DynamicType = ()>>(stage: &MachineStage) -> Result<Self> {
+        let netns = stage.seed.netns().context("the seed has no netns")?;
+        Self::through::<K>(netns, stage.seed.admin_kubeconfig())
+    }
+
+    /// The same in any cluster.
+    pub fn through<K: Resource<DynamicType = ()>>(
+        netns: &str,
+        kubeconfig: PathBuf,
+    ) -> Result<Self> {
+        let (resource, kind) = (ApiResource::erase::<K>(&()), K::kind(&()));
         let versions = Arc::<Mutex<Vec<Value>>>::default();
         let standing = CancellationToken::new();
-        let access = (*stage.seed).clone();
-        let netns = access.netns().context("the seed has a netns")?.to_owned();
         let (noted, up) = (Arc::clone(&versions), standing.clone());
         let watching = Background::start(
-            &netns,
+            netns,
             async move || {
-                let client = access.client().await?;
-                let resource = ApiResource::from_gvk(&gvk);
+                let client = testbed::seed_access::client(&kubeconfig).await?;
                 let api: Api<DynamicObject> = Api::namespaced_with(client, NAMESPACE, &resource);
                 let mut events =
                     std::pin::pin!(watcher(api, watcher::Config::default()).default_backoff());

@@ -1,11 +1,11 @@
-//! Running workers with agents get new settings for their kubelets, and kubelets of another release.
+//! Running workers with agents get kubelets of another release.
 
 use std::fs;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 use testbed::agent::{self, bring_image};
 use testbed::build::{self, Component, OLDER_RELEASES};
@@ -16,12 +16,11 @@ use testbed::rootfs::{self, Rootfs, Software};
 use testbed::stage::{NAMESPACE, condition_of};
 use testbed::wait::block_until;
 
-use crate::agent::servers;
 use crate::cluster::Cluster;
-use crate::kubelet::{check_nothing_is_left, check_restarted, started, wait_max_pods};
+use crate::kubelet::{check_nothing_is_left, started};
 use crate::minimal::VERSION;
 use crate::stage::{self, MachineStage, tell};
-use crate::{kills, node_pools, pods};
+use crate::{kills, node_pools};
 
 /// Longest wait for a change of two workers, one after another, during which the operator may be killed several times.
 const LIMIT: Duration = Duration::from_secs(20 * 60);
@@ -30,56 +29,6 @@ const WORKERS: [(&str, Ipv4Addr); 2] = [
     ("w-11", Ipv4Addr::new(198, 18, 0, 21)),
     ("w-12", Ipv4Addr::new(198, 18, 0, 22)),
 ];
-
-#[test]
-fn settings_of_kubelets_reach_workers_that_run_and_bad_ones_go_back() {
-    stage::run(|stage| kills::with_an_operator(stage, "pool-settings", set));
-}
-
-fn set(stage: &MachineStage) -> Result<()> {
-    let (cluster, workers) = begin(stage, "pool-settings", json!({}), None)?;
-    block_until("the certificates of workers", LIMIT, || {
-        let pool = stage.get("nodepool", POOL)?;
-        let rows = pool["status"]["machines"].as_array().context("no rows")?;
-        let serves = |row: &Value| servers(row).contains(&"kubelet");
-        ensure!(rows.len() == 2 && rows.iter().all(serves), "{rows:#?}");
-        Ok(())
-    })?;
-    // This pod would be gone if its Node were drained.
-    pods::run_protected(&cluster, WORKERS[0].0)?;
-    let container = container(&cluster)?;
-    configure(stage, &json!({"maxPods": 99}))?;
-    for worker in &workers {
-        wait_max_pods(&cluster, worker, "99")?;
-    }
-    wait_up_to_date(stage)?;
-    tell(&cluster.name, "both kubelets restarted");
-
-    let before = started(&workers)?;
-    // Only a kubelet on its machine can tell that this cgroup does not exist.
-    configure(stage, &json!({"cgroupRoot": "/missing"}))?;
-    let pool = block_until("the rollout to fail", LIMIT, || {
-        let pool = stage.get("nodepool", POOL)?;
-        let rollout = &pool["status"]["rollout"];
-        ensure!(rollout["phase"] == "Failed", "{rollout:#}");
-        Ok(pool)
-    })?;
-    let plan = &pool["status"]["rollout"]["plan"];
-    let touched = plan["takenBack"].as_str().context("no machine")?;
-    let why = message_of(&pool, "UpToDate").context("no message")?;
-    let file = "/var/lib/kubelet/config.yaml";
-    let named = [touched, "kubelet has ended", "has some missing paths", file];
-    ensure!(named.iter().all(|name| why.contains(name)), "{why}");
-    tell(&cluster.name, why);
-    check_restarted(&workers, &before, touched)?;
-
-    configure(stage, &json!({"cgroupRoot": null}))?;
-    wait_up_to_date(stage)?;
-    check_nothing_is_left(&workers)?;
-    let now = self::container(&cluster)?;
-    ensure!(now == container, "before: {container}, now: {now}");
-    Ok(())
-}
 
 #[test]
 fn kubelets_of_another_minor_release_reach_workers_that_run() {
@@ -213,11 +162,6 @@ fn begin<'a>(
     Ok((cluster, workers))
 }
 
-/// Merges this into the configuration of the pool's kubelets.
-fn configure(stage: &MachineStage, config: &Value) -> Result<()> {
-    change(stage, &json!({"kubelet": {"config": config}}))
-}
-
 /// Merges this into the pool's spec.
 fn change(stage: &MachineStage, spec: &Value) -> Result<()> {
     let patch = json!({"spec": spec}).to_string();
@@ -236,18 +180,4 @@ fn wait_up_to_date(stage: &MachineStage) -> Result<()> {
         ensure!(is_current && has_all, "{status:#}");
         Ok(())
     })
-}
-
-fn message_of<'a>(object: &'a Value, condition: &str) -> Option<&'a str> {
-    let conditions = object["status"]["conditions"].as_array()?;
-    let mut conditions = conditions.iter();
-    conditions.find(|found| found["type"] == condition)?["message"].as_str()
-}
-
-/// ID of the container in the pod of [`pods::run_protected`].
-fn container(cluster: &Cluster<'_>) -> Result<String> {
-    let id = "jsonpath={.status.containerStatuses[0].containerID}";
-    let id = cluster.kubectl(&["get", "pod", "protected", "-o", id])?;
-    ensure!(!id.is_empty(), "the protected pod does not run");
-    Ok(id)
 }

@@ -8,14 +8,15 @@
     reason = "a test fails by panicking, and waits for real processes"
 )]
 
+#[path = "../support/steps.rs"]
+mod steps;
+
 mod changes;
 mod cluster;
 mod endpoint;
 mod etcd;
 mod machines;
 mod slips;
-
-use std::time::Instant;
 
 use anyhow::{Result, ensure};
 use testbed::progress::say;
@@ -69,34 +70,17 @@ const STEPS: &[Step] = steps![
 
 #[test]
 fn every_incident_ends_healthy() -> Result<()> {
-    let names: Vec<&str> = STEPS.iter().map(|step| step.name).collect();
-    let chosen = std::env::var("STEPS").unwrap_or_else(|_| names.join(" "));
-    let mut steps = Vec::new();
-    for name in chosen.split_whitespace() {
-        ensure!(
-            names.contains(&name),
-            "there is no step {name}; choose from {names:?}"
-        );
-        steps.extend(STEPS.iter().find(|step| step.name == name));
-    }
+    let steps = steps::chosen(STEPS, |step| step.name)?;
     let cluster = Cluster::open(std::env::var("TESTBED").ok().as_deref())?;
     let mut failed = Vec::new();
     for Step { name, sick, run } in steps {
-        say(&format!("incident {name} begins"));
-        let began = Instant::now();
-        match cluster.watched(sick, || run(&cluster).and_then(|()| cluster.is_healthy())) {
-            Ok(()) => say(&format!(
-                "incident {name} passed in {:.0?}",
-                began.elapsed()
-            )),
-            Err(error) => {
-                say(&format!("incident {name} FAILED: {error:#}"));
-                failed.push(name);
-                if let Err(error) = cluster.clean_up() {
-                    say(&format!(
-                        "the next step begins on a broken cluster: {error:#}"
-                    ));
-                }
+        let step = || run(&cluster).and_then(|()| cluster.is_healthy());
+        if !steps::has_passed(name, || cluster.watched(sick, step)) {
+            failed.push(name);
+            if let Err(error) = cluster.clean_up() {
+                say(&format!(
+                    "the next step begins on a broken cluster: {error:#}"
+                ));
             }
         }
     }

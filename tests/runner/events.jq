@@ -1,5 +1,5 @@
 # Turns each line that a run of tests prints into: result, test, seconds, and the text to show. The result is "-" if the line
-# has none. libtest and nextest report in the same JSON, and tests/incidents names its steps in plain text.
+# has none. libtest and nextest report in the same JSON, and tests/support/steps.rs names steps in plain text.
 
 def of_test:
   (.name | sub("^.*\\$"; "")) as $test
@@ -13,7 +13,7 @@ def of_test:
 
 def of_step:
   . as $line
-  | capture("^testbed: incident (?<name>\\w+) (?<word>begins|passed|FAILED)( in (?<seconds>[0-9]+)s)?")
+  | capture("^testbed: step (?<name>\\w+) (?<word>begins|passed|FAILED)( in (?<seconds>[0-9]+)s)?")
   | [{begins: "started", passed: "passed", FAILED: "failed"}[.word], .name, .seconds // 0, $line];
 
 # A program that a test has started may have left its last line open.

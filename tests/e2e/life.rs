@@ -1,0 +1,53 @@
+//! The first year of the README's cluster, with a worker and an application.
+
+mod changes;
+mod first_day;
+mod outages;
+mod runtime;
+mod slips;
+mod workers;
+
+use anyhow::Result;
+use testbed::build::{self, NEXT_CONTAINERD};
+
+use crate::journey::{self, Step};
+use crate::site::{Site, on_servers};
+use crate::workloads::{found, is_healthy};
+
+pub use self::outages::frozen_holder;
+
+const STEPS: &[Step<fn(&Site) -> Result<()>>] = steps![
+    first_day::interrupted_founding,
+    first_day::self_management,
+    slips::protections,
+    slips::kubectl_and_up,
+    slips::stopped_operator,
+    changes::argument_and_certificates,
+    changes::files_and_kubelets,
+    changes::wrong_argument,
+    changes::wrong_kubelet_setting,
+    changes::wrong_file,
+    changes::reboots,
+    workers::lost_credentials,
+    workers::second_worker,
+    runtime::wrong_runtime,
+    runtime::new_containerd,
+    outages::frozen_holder,
+    outages::dead_server,
+    outages::power_cut,
+    changes::agent_images,
+];
+
+#[test]
+fn journey() {
+    // Built first, because a cluster that runs would slow this down.
+    build::containerd_of(NEXT_CONTAINERD).unwrap();
+    journey::run(STEPS, |steps| {
+        on_servers(5, "10.0.0.10", |site| {
+            if !steps.begin_with("interrupted_founding") {
+                found(site)?;
+            }
+            steps.run(|step| step(site).and_then(|()| is_healthy(site)))
+        })
+    });
+}

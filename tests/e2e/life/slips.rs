@@ -1,0 +1,117 @@
+//! Mistakes of users, and of programs with wide rights. The application notices none of them.
+
+use anyhow::{Result, ensure};
+use serde_json::json;
+
+use crate::site::{CONTROL_PLANE, POOL, Site, UP};
+use crate::workloads::without_failed_calls;
+
+pub fn protections(site: &Site) -> Result<()> {
+    for (objects, count) in [("-f cluster.yaml", 2), ("namespace clusters", 1)] {
+        let said = site.fails(&format!("kubectl delete --dry-run=server {objects}"))?;
+        let by_policy = said.contains("seedbed.dev/protected-") || count == 1;
+        ensure!(
+            said.matches("is protected").count() == count && by_policy,
+            "{said}"
+        );
+    }
+    a_plugin_cannot_relabel_a_node(site)?;
+    an_older_build_replaces_nothing(site)
+}
+
+fn a_plugin_cannot_relabel_a_node(site: &Site) -> Result<()> {
+    let token = site.servers.servers[3].shell_output(
+        "cat /proc/$(pidof flanneld)/root/var/run/secrets/kubernetes.io/serviceaccount/token",
+    )?;
+    let patch = |metadata: &str| {
+        let curl = format!(
+            "curl -sk --fail-with-body -X PATCH -H 'Content-Type: application/merge-patch+json' --oauth2-bearer {}",
+            token.trim()
+        );
+        site.attempt(&format!(r#"{curl} -d '{{"metadata": {metadata}}}' https://10.0.0.10:6443/api/v1/nodes/server-4/status"#))
+    };
+    for label in [
+        "node-role.kubernetes.io/control-plane",
+        "node-restriction.kubernetes.io/founder",
+    ] {
+        let (has_worked, said) = patch(&format!(r#"{{"labels": {{"{label}": ""}}}}"#))?;
+        ensure!(
+            !has_worked && said.contains("a service account may not"),
+            "{said}"
+        );
+    }
+    let (has_worked, said) =
+        patch(r#"{"annotations": {"flannel.alpha.coreos.com/note": "its own"}}"#)?;
+    ensure!(has_worked, "{said}");
+    Ok(())
+}
+
+fn an_older_build_replaces_nothing(site: &Site) -> Result<()> {
+    let image = "kubectl -n seedbed-system get deployment seedbed -o jsonpath={..image}";
+    let older = r"sed -E 's/(\(commit [0-9a-f]+ )2[0-9]{3}-/\12001-/g' /usr/local/bin/seedbed >older && chmod +x older";
+    let before = site.run(image)?;
+    let said = site.run(&format!(
+        "{older} && ./older --version && ./older up -f cluster.yaml"
+    ))?;
+    ensure!(
+        said.contains("keeps its build of") && site.run(image)? == before,
+        "{said}"
+    );
+    Ok(())
+}
+
+/// Each can take back what the other has written, and `up` writes nothing that it has refused or only shown.
+pub fn kubectl_and_up(site: &Site) -> Result<()> {
+    let limits = format!(
+        "kubectl -n clusters get {CONTROL_PLANE} {POOL} -o jsonpath={{.items[*].spec.rollout.onDrainTimeout}}"
+    );
+    let protection =
+        || anyhow::Ok(site.get(POOL)?["metadata"]["annotations"]["seedbed.dev/protected"].take());
+    without_failed_calls(site, || {
+        let fewer = json!({"spec": {"rollout": {"onDrainTimeout": null}}});
+        site.write_manifest(
+            "fewer.yaml",
+            &[("ControlPlane", &fewer), ("NodePool", &fewer)],
+        )?;
+        let said = site.run("kubectl apply -f fewer.yaml")?;
+        ensure!(
+            !said.contains("Warning") && site.run(&limits)?.is_empty(),
+            "{said}"
+        );
+        let said = site.run(&format!("{UP} --check"))?;
+        let is_shown = said.matches("+ spec.rollout.onDrainTimeout").count() == 2;
+        ensure!(is_shown && !said.contains("ConfigMap"), "{said}");
+
+        site.run("sed 's/server-4/server-5/; s/10.0.0.14/10.0.0.15/' cluster.yaml >slip.yaml")?;
+        let said = site.fails("echo n | script -qec 'seedbed up -f slip.yaml' /dev/null")?;
+        ensure!(said.contains("server-4"), "{said}");
+        let other = json!({"spec": {"network": {"podCIDRs": ["10.9.0.0/16"]}}});
+        site.write_manifest("other.yaml", &[("ControlPlane", &other)])?;
+        let said = site.fails("seedbed up -f - <other.yaml")?;
+        ensure!(
+            said.contains("podCIDRs") && site.run(&limits)?.is_empty(),
+            "{said}"
+        );
+
+        let bare = json!({"metadata": {"annotations": null}});
+        site.write_manifest("bare.yaml", &[("NodePool", &bare)])?;
+        site.run(&format!(
+            "kubectl -n clusters annotate {POOL} seedbed.dev/protected-"
+        ))?;
+        let said =
+            site.run("kubectl apply set-last-applied -f bare.yaml && seedbed up -f bare.yaml")?;
+        ensure!(said.contains("protect NodePool prod-workers"), "{said}");
+        site.run(UP)?;
+        ensure!(protection()? == "true" && site.run(&limits)? == "Wait Wait");
+        Ok(())
+    })
+}
+
+pub fn stopped_operator(site: &Site) -> Result<()> {
+    without_failed_calls(site, || {
+        site.run("kubectl -n seedbed-system scale deployment seedbed --replicas 0")?;
+        let advice = site.finds("OperatorDown", None)?;
+        site.fails("seedbed status prod")?;
+        site.run(&advice).map(drop)
+    })
+}

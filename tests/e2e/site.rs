@@ -1,0 +1,236 @@
+//! Plain servers with SSH, and a laptop from which a user runs Seedbed and kubectl.
+
+use std::fs;
+use std::time::Instant;
+
+use anyhow::{Context, Result, anyhow, ensure};
+use serde_json::{Value, json};
+use testbed::clients::{Load, Work};
+use testbed::machine::Machine;
+use testbed::servers::Servers;
+use testbed::stage::{check_up_to_date, condition_of};
+use testbed::wait::{Hopeless, block_until};
+use testbed::{StateDir, checkout};
+
+use crate::stage::{MACHINES_LIMIT, tell};
+
+pub const UP: &str = "seedbed up -f cluster.yaml";
+pub const KUBECONFIG: &str = "/root/prod.seedbed/kubeconfig";
+/// The objects of `init`'s manifest, as kubectl names them.
+pub const CONTROL_PLANE: &str = "controlplanes.seedbed.dev/prod";
+pub const POOL: &str = "nodepools.seedbed.dev/prod-workers";
+
+pub struct Site<'a> {
+    pub state: &'a StateDir,
+    pub servers: Servers,
+    virtual_ip: &'a str,
+}
+
+/// Runs a test on new servers. An error has their logs.
+pub fn on_servers(
+    count: u8,
+    virtual_ip: &str,
+    test: impl FnOnce(&Site) -> Result<()>,
+) -> Result<()> {
+    let state = &StateDir::for_test("servers")?;
+    let site = Site {
+        state,
+        servers: Servers::start(state, count)?,
+        virtual_ip,
+    };
+    test(&site).map_err(|error| anyhow!("{error:#}\n{}", site.report()))
+}
+
+/// The two lines that the README begins with.
+pub fn commands_of_the_readme() -> Result<[String; 2]> {
+    let readme = fs::read_to_string(checkout().join("README.md"))?;
+    let line = |start| readme.lines().find(|line| line.starts_with(start));
+    let [init, up] = ["seedbed init ", "seedbed up "].map(|start| line(start).map(str::to_owned));
+    Ok([
+        init.context("no seedbed init")?,
+        up.context("no seedbed up")?,
+    ])
+}
+
+impl Site<'_> {
+    /// The server with this number, from 1.
+    pub fn server(&self, number: usize) -> &Machine {
+        &self.servers.servers[number - 1]
+    }
+
+    pub fn named(&self, name: &str) -> Result<&Machine> {
+        let mut servers = self.servers.servers.iter();
+        let found = servers.find(|server| server.name() == name);
+        found.with_context(|| format!("there is no server {name:?}"))
+    }
+
+    /// Runs a line of bash on the laptop. Returns all that it has printed.
+    pub fn run(&self, line: &str) -> Result<String> {
+        let (has_succeeded, said) = self.attempt(line)?;
+        ensure!(has_succeeded, "{line}:\n{said}");
+        Ok(said)
+    }
+
+    pub fn fails(&self, line: &str) -> Result<String> {
+        let (has_succeeded, said) = self.attempt(line)?;
+        ensure!(!has_succeeded, "{line} has succeeded:\n{said}");
+        Ok(said)
+    }
+
+    pub fn attempt(&self, line: &str) -> Result<(bool, String)> {
+        let script = format!("cd; export KUBECONFIG={KUBECONFIG}; exec 2>&1; {line}");
+        let laptop = &self.servers.laptop;
+        let done = laptop.command(&["bash", "-c", &script])?.output()?;
+        let said = String::from_utf8_lossy(done.stdout.trim_ascii()).into_owned();
+        Ok((done.status.success(), said))
+    }
+
+    /// What a command prints as JSON, whatever its exit code.
+    pub fn json(&self, line: &str) -> Result<Value> {
+        let (_, said) = self.attempt(line)?;
+        serde_json::from_str(&said).context(said)
+    }
+
+    pub fn get(&self, object: &str) -> Result<Value> {
+        self.json(&format!(
+            "kubectl -n clusters get {object} --request-timeout=5s -o json"
+        ))
+    }
+
+    /// Writes a copy of `cluster.yaml` in which each of these patches is merged into the object of its kind.
+    pub fn write_manifest(&self, name: &str, patches: &[(&str, &Value)]) -> Result<()> {
+        let file = |name: &str| self.servers.laptop.file(&format!("/root/{name}"));
+        let text = fs::read_to_string(file("cluster.yaml"))?;
+        let mut objects: Vec<Value> = serde_saphyr::from_multiple(&text)?;
+        for (kind, patch) in patches {
+            let object = objects.iter_mut().find(|object| object["kind"] == *kind);
+            json_patch::merge(object.with_context(|| format!("no {kind}"))?, patch);
+        }
+        let objects: Vec<String> = objects.iter().map(|one| format!("{one:#}\n")).collect();
+        Ok(fs::write(file(name), objects.join("---\n"))?)
+    }
+
+    /// Changes the specs of these kinds in `cluster.yaml`, and applies it with kubectl.
+    pub fn edit(&self, kinds: &[&str], spec: &Value) -> Result<()> {
+        let patch = json!({"spec": spec});
+        let patches: Vec<_> = kinds.iter().map(|kind| (*kind, &patch)).collect();
+        self.write_manifest("cluster.yaml", &patches)?;
+        self.run("kubectl apply -f cluster.yaml").map(drop)
+    }
+
+    /// Waits until these fields of the ControlPlane are as `wanted`.
+    pub fn awaits(&self, fields: &str, wanted: &str) -> Result<()> {
+        block_until(&format!("{fields} to be {wanted}"), MACHINES_LIMIT, || {
+            let found = self.run(&format!(
+                "kubectl -n clusters get {CONTROL_PLANE} --request-timeout=5s -o 'jsonpath={fields}'"
+            ))?;
+            ensure!(found == wanted, "{found}");
+            Ok(())
+        })
+    }
+
+    /// Waits until all machines of these objects run what their present specs say.
+    pub fn awaits_rollouts(&self, objects: &[&str]) -> Result<()> {
+        block_until("the rollouts", MACHINES_LIMIT, || {
+            objects.iter().try_for_each(|object| {
+                let found = self.get(object)?;
+                if *object != POOL {
+                    return check_up_to_date(&found);
+                }
+                // A NodePool has no settled generation.
+                let status = &found["status"];
+                let is_current = status["observedGeneration"] == found["metadata"]["generation"];
+                let is_done = condition_of(&found, "UpToDate") == Some("True")
+                    && status["rollout"]["phase"] == "Idle";
+                ensure!(is_current && is_done, "{}", status["rollout"]);
+                Ok(())
+            })
+        })
+    }
+
+    /// Waits until the rollout of an object has failed. Returns the machine that got its old files back, and the cause.
+    pub fn awaits_failure(&self, object: &str) -> Result<(&Machine, String)> {
+        let plan = block_until("the rollout to fail", MACHINES_LIMIT, || {
+            let mut found = self.get(object)?;
+            let is_current =
+                found["status"]["observedGeneration"] == found["metadata"]["generation"];
+            ensure!(
+                check_up_to_date(&found).is_err(),
+                Hopeless("it has succeeded".to_owned())
+            );
+            let rollout = &mut found["status"]["rollout"];
+            ensure!(is_current && rollout["phase"] == "Failed", "{rollout}");
+            Ok(rollout["plan"].take())
+        })?;
+        let text = |field: &str| plan[field].as_str().with_context(|| plan.to_string());
+        tell(text("takenBack")?, text("failure")?);
+        Ok((self.named(text("takenBack")?)?, text("failure")?.to_owned()))
+    }
+
+    /// Waits until `seedbed status` has a finding with this reason, about this machine or none. Returns the advised command.
+    pub fn finds(&self, reason: &str, machine: Option<&Machine>) -> Result<String> {
+        let machine = json!(machine.map(Machine::name));
+        block_until(&format!("the finding {reason}"), MACHINES_LIMIT, || {
+            let findings = self.json("seedbed status prod -o json")?["findings"].take();
+            let mut all = findings.as_array().into_iter().flatten();
+            let found = all.find(|it| it["reason"] == reason && it["machine"] == machine);
+            let found = found.with_context(|| findings.to_string())?;
+            Ok(found["command"].as_str().unwrap_or_default().to_owned())
+        })
+    }
+
+    /// Starts clients of the API on the laptop.
+    pub fn load(&self, work: &[Work]) -> Result<Load> {
+        let laptop = &self.servers.laptop;
+        Load::begin(
+            self.state,
+            &laptop.file(KUBECONFIG),
+            Some(laptop.namespace()),
+            work,
+        )
+    }
+
+    /// The machine that has the virtual IP. Two are a failure.
+    pub fn holder(&self) -> Result<&Machine> {
+        let mut holders = Vec::new();
+        for server in self.servers.servers.iter().filter(|server| server.is_on()) {
+            let shown = server.exec(&["ip", "address", "show", "to", self.virtual_ip])?;
+            holders.extend((!shown.trim().is_empty()).then_some(server));
+        }
+        ensure!(
+            holders.len() < 2,
+            Hopeless("two machines have the address".to_owned())
+        );
+        holders.pop().context("no machine has the address")
+    }
+
+    /// Waits until the API answers at the virtual IP on another machine.
+    pub fn moves_away_from(&self, machine: &Machine) -> Result<()> {
+        let began = Instant::now();
+        block_until("another holder", MACHINES_LIMIT, || {
+            ensure!(self.holder()?.name() != machine.name(), "it is still there");
+            self.run("kubectl get --raw /readyz --request-timeout=2s")
+        })?;
+        tell(
+            "servers",
+            &format!("the API answers after {:.0?}", began.elapsed()),
+        );
+        Ok(())
+    }
+
+    /// What a person would look at after a failure.
+    fn report(&self) -> String {
+        let look = format!(
+            "seedbed status; kubectl -n clusters get {CONTROL_PLANE} --request-timeout=5s -o jsonpath={{.status}}; \
+             kubectl get pods -A -o wide --request-timeout=5s"
+        );
+        let mut text = self.attempt(&look).unwrap_or_default().1;
+        for server in &self.servers.servers {
+            for unit in ["kubelet", "seedbed-virtual-ip"] {
+                let (name, tail) = (server.name(), server.journal_tail(unit));
+                text += &format!("\n--- {unit} of {name}\n{tail}");
+            }
+        }
+        text
+    }
+}
