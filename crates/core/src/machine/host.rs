@@ -226,6 +226,7 @@ impl HostWork {
         let readers: Vec<MachinePod> = readers.filter(|pod| pods.contains(pod)).collect();
         let files = files.iter().copied();
         steps.extend(steps_with_readers(files, is_same, &readers, has_api_server));
+        stop_controllers_first(&mut steps);
         if kubelet.is_some() || self.readers.contains(&FileReader::Kubelet) {
             steps.push(RestartStep::Kubelet { ends_pods: false });
         }
@@ -235,6 +236,23 @@ impl HostWork {
             steps.extend(api_server(RestartStep::Restart));
         }
         steps
+    }
+}
+
+/// Where the API server restarts too, stops the controller manager and the scheduler before it: they cannot work without it.
+/// Both then start together, and at once. A kubelet lets a new pod wait for 10 to 15 s if the old one still has its name.
+fn stop_controllers_first(steps: &mut Vec<RestartStep>) {
+    if !steps.contains(&RestartStep::Restart(MachinePod::ApiServer)) {
+        return;
+    }
+    let is_write =
+        |step: &&RestartStep| matches!(step, RestartStep::Write(_)) || step.readies_kubelet();
+    let first = steps.iter().take_while(is_write).count();
+    for pod in [MachinePod::Scheduler, MachinePod::ControllerManager] {
+        if steps.contains(&RestartStep::Restart(pod)) {
+            steps.retain(|step| *step != RestartStep::Stop(pod));
+            steps.insert(first, RestartStep::Stop(pod));
+        }
     }
 }
 

@@ -32,6 +32,38 @@ fn a_minor_upgrade_stops_the_api_server_once() {
     );
 }
 
+#[test]
+fn controllers_stop_before_their_api_server_and_start_together() {
+    let work = |readers: &[FileReader]| HostWork {
+        written: vec![keys::PATH.to_owned()],
+        readers: readers.iter().copied().collect(),
+        ..HostWork::default()
+    };
+    let manager = MachinePod::ControllerManager.manifest();
+    let all = work(&[
+        FileReader::Etcd,
+        FileReader::KubeScheduler,
+        FileReader::Kubelet,
+    ]);
+    assert_eq!(
+        told(&all, &[&manager], None)[1..],
+        [
+            "stop kube-controller-manager",
+            "stop kube-scheduler",
+            "stop kube-apiserver",
+            "restart etcd",
+            "restart kube-apiserver",
+            "restart kube-controller-manager",
+            "restart kube-scheduler",
+            "restart kubelet",
+        ]
+    );
+    assert_eq!(
+        told(&work(&[]), &[&manager], None)[1..],
+        ["restart kube-controller-manager"]
+    );
+}
+
 /// Without its manifest, the guard would take the member for one that it has refused.
 #[test]
 fn etcd_restarts_for_a_host_file_with_its_manifest_in_place() {
