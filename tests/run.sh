@@ -190,7 +190,7 @@ run_part() { # suite, part
     say "$suite $part: ${#tests[@]} to run"
     # The other suites need the Kubernetes releases that the testbed builds.
     export SEEDBED_READY_MADE=helm
-    [[ " default incidents life rotation subnets vm " != *" $suite "* ]] || SEEDBED_READY_MADE+=" kubernetes"
+    [[ " default incidents life rotation vm " != *" $suite "* ]] || SEEDBED_READY_MADE+=" kubernetes"
     local exact=(--exact "${tests[@]}") kind=$part
     [ -z "$(steps_of "$suite")" ] || kind=steps
     case $kind in

@@ -297,10 +297,6 @@ const LEFT_OUT: &[(&str, &str)] = &[
     ),
     ("F27, F28", "Seedbed does not check the load balancer"),
     (
-        "F42, F43, F44, F45, F46, F47",
-        "Faults during a key rotation are not yet in the catalogue",
-    ),
-    (
         "F30",
         "With as little data as here, a member has caught up at once",
     ),
@@ -316,10 +312,13 @@ const LEFT_OUT: &[(&str, &str)] = &[
     ),
 ];
 
+/// The faults that `tests/e2e/rotation/keys.rs` causes.
+const IN_A_ROTATION: [&str; 6] = ["F42", "F43", "F44", "F45", "F46", "F47"];
+
 #[test]
 fn every_fault_is_made_or_left_out_for_a_reason() {
     let left_out = LEFT_OUT.iter().flat_map(|(numbers, _)| numbers.split(", "));
-    let made = FAULTS.iter().map(|fault| fault.number);
+    let made = FAULTS.iter().map(|fault| fault.number).chain(IN_A_ROTATION);
     let numbers: BTreeSet<String> = made.chain(left_out).map(str::to_owned).collect();
     let catalogue: BTreeSet<String> = (1..=60).map(|number| format!("F{number}")).collect();
     assert_eq!(numbers, catalogue);
