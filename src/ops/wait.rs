@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
+use futures::FutureExt as _;
+use futures::future::LocalBoxFuture;
 use kube::Client;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -11,9 +13,9 @@ use tokio::time::{sleep, timeout};
 
 use super::observe::Reader;
 use crate::conditions::{READY, RECONCILING, Reason, STALLED, is_true, true_reason};
-use crate::context::{Context, QUIET};
+use crate::context::{Context, Progress, QUIET};
 use crate::crd::{ControlPlane, ControlPlaneStatus};
-use crate::report::diagnosis::{Finding, rollout_step};
+use crate::report::diagnosis::{Cause, Finding, rollout_step};
 use crate::report::joined;
 
 const PAUSE: Duration = Duration::from_millis(300);
@@ -146,61 +148,93 @@ impl<'a> Waiter<'a> {
         mut attempt: impl AsyncFnMut() -> Result<T, Wait>,
         findings: impl AsyncFn(bool) -> Vec<Finding>,
     ) -> Result<T, String> {
-        let Self {
+        let findings = |is_overdue| findings(is_overdue).boxed_local();
+        let mut waiting = Waiting::begin(self, &findings);
+        loop {
+            match attempt().await {
+                Ok(done) => return Ok(done),
+                Err(wait) => waiting.go_on(wait).await?,
+            }
+        }
+    }
+}
+
+type Findings<'a> = &'a dyn Fn(bool) -> LocalBoxFuture<'a, Vec<Finding>>;
+
+/// What happens between two attempts. It is not generic, because it would be compiled for every wait.
+struct Waiting<'a> {
+    waiter: &'a Waiter<'a>,
+    findings: Findings<'a>,
+    progress: Progress<'a>,
+    timer: Timer,
+    next_look: Duration,
+    /// What it waits for, and since when.
+    shown: (String, Duration),
+    told: BTreeSet<(Cause, Option<String>)>,
+}
+
+impl<'a> Waiting<'a> {
+    fn begin(waiter: &'a Waiter<'a>, findings: Findings<'a>) -> Self {
+        let now = waiter.context.clock.monotonic();
+        Self {
+            waiter,
+            findings,
+            progress: waiter.context.progress(waiter.about),
+            timer: Timer::new(now),
+            next_look: now + LOOK,
+            shown: (String::new(), now),
+            told: BTreeSet::new(),
+        }
+    }
+
+    async fn look(&self, is_overdue: bool) -> Vec<Finding> {
+        let found = timeout(LOOK, (self.findings)(is_overdue)).await;
+        let mut found = found.unwrap_or_default();
+        found.retain(|it| {
+            it.cause.is_definite()
+                || (is_overdue && it.severity.needs_a_person() && !it.cause.is_concern())
+        });
+        found
+    }
+
+    /// Reports what is new, and pauses. An error ends the wait.
+    async fn go_on(&mut self, wait: Wait) -> Result<(), String> {
+        let Waiter {
             context,
             about,
+            limit,
             hint,
             ..
-        } = self;
-        let progress = context.progress(about);
-        let look = async |is_overdue| {
-            let mut found = timeout(LOOK, Box::pin(findings(is_overdue)))
-                .await
-                .unwrap_or_default();
-            found.retain(|it| {
-                it.cause.is_definite()
-                    || (is_overdue && it.severity.needs_a_person() && !it.cause.is_concern())
-            });
-            found
-        };
-        let mut timer = Timer::new(context.clock.monotonic());
-        let mut next_look = timer.since + LOOK;
-        let mut shown = (String::new(), timer.since);
-        let mut told = BTreeSet::new();
-        loop {
-            let wait = match attempt().await {
-                Ok(done) => return Ok(done),
-                Err(wait) => wait,
-            };
-            let now = context.clock.monotonic();
-            let text = timer.note(wait, now)?;
-            if timer.has_run_out(self.limit, now) {
-                let found =
-                    Vec::from_iter(look(true).await.iter().map(ToString::to_string)).concat();
-                return Err(format!(
-                    "timed out waiting for {about}: {}\n{found}{hint}",
-                    text.trim_start_matches("waiting for ")
-                ));
-            }
-            if text != shown.0 {
-                shown = (text, now);
-            } else if now.saturating_sub(shown.1) > QUIET {
-                progress.show(&text);
-                shown.1 = Duration::MAX;
-            }
-            if now > next_look {
-                for finding in look(now > timer.since + OVERDUE).await {
-                    if told.insert((finding.cause, finding.machine.clone())) {
-                        finding
-                            .to_string()
-                            .lines()
-                            .for_each(|line| progress.say(line));
-                    }
-                }
-                next_look = context.clock.monotonic() + LOOK;
-            }
-            sleep(PAUSE).await;
+        } = self.waiter;
+        let now = context.clock.monotonic();
+        let text = self.timer.note(wait, now)?;
+        if self.timer.has_run_out(*limit, now) {
+            let found =
+                Vec::from_iter(self.look(true).await.iter().map(ToString::to_string)).concat();
+            return Err(format!(
+                "timed out waiting for {about}: {}\n{found}{hint}",
+                text.trim_start_matches("waiting for ")
+            ));
         }
+        if text != self.shown.0 {
+            self.shown = (text, now);
+        } else if now.saturating_sub(self.shown.1) > QUIET {
+            self.progress.show(&text);
+            self.shown.1 = Duration::MAX;
+        }
+        if now > self.next_look {
+            for finding in self.look(now > self.timer.since + OVERDUE).await {
+                if self.told.insert((finding.cause, finding.machine.clone())) {
+                    finding
+                        .to_string()
+                        .lines()
+                        .for_each(|line| self.progress.say(line));
+                }
+            }
+            self.next_look = context.clock.monotonic() + LOOK;
+        }
+        sleep(PAUSE).await;
+        Ok(())
     }
 }
 
