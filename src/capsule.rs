@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::bounds::Bound;
 use crate::crd::{ControlPlane, EtcdCluster, NodePool};
+use crate::json_text;
 use crate::kube_ext::call::reason;
 use crate::objects::kept::Summary;
 
@@ -132,9 +133,9 @@ impl Capsule {
         if bytes.len() > Bound::CapsuleBytes.limit() {
             return Err(CapsuleError::TooLarge);
         }
-        if serde_json::from_slice::<Head>(bytes)?.format.as_deref() != Some(FORMAT) {
+        if json_text::from_slice::<Head>(bytes)?.format.as_deref() != Some(FORMAT) {
             return Err(CapsuleError::Format);
         }
-        Ok(serde_json::from_slice(bytes)?)
+        Ok(json_text::from_slice(bytes)?)
     }
 }

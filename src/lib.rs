@@ -62,6 +62,7 @@ pub mod workload;
 
 #[doc(inline)]
 pub use seedbed_agent as agent;
+use seedbed_core::json_text;
 #[doc(inline)]
 pub use seedbed_core::{
     bounds, conditions, crd, domain, machine, machine_config, manifests, membership, objects, pki,

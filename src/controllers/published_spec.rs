@@ -22,6 +22,7 @@ use crate::crd::{
     Rollout, RolloutApproval, RolloutPhase, RolloutStatus, RolloutStrategy,
 };
 use crate::domain::{Problem, ProblemReason};
+use crate::json_text;
 use crate::kube_ext::owner::{controller_reference, is_controlled_by};
 use crate::objects::names;
 use crate::objects::secrets::{in_place, owned_secret};
@@ -277,7 +278,7 @@ where
 
     /// The spec that was last published. `None`: there is none yet, or it was too large to keep.
     pub fn last(&self) -> Option<Snapshot<K::Spec>> {
-        serde_json::from_slice(&self.value(PUBLISHED)?.0).ok()
+        json_text::from_slice(&self.value(PUBLISHED)?.0).ok()
     }
 
     /// The spec for machines that boot now, if that is not the current one. `None` also if `resolve` refuses it.
@@ -289,7 +290,7 @@ where
         let Uptake::Unapproved(running) = uptake else {
             return None;
         };
-        let snapshot = serde_json::from_slice(&self.value(PREVIOUS)?.0).ok()?;
+        let snapshot = json_text::from_slice(&self.value(PREVIOUS)?.0).ok()?;
         Some(Previous {
             resolved: resolve(snapshot)?,
             running: running.clone(),

@@ -22,6 +22,7 @@ use serde_json::value::RawValue;
 use super::bounded::TooMuch;
 use crate::bounds::Bound;
 use crate::crd::{ControlPlane, EtcdCluster, NodePool};
+use crate::json_text;
 
 /// Objects per page. The next size is tried if a page is too large.
 const SIZES: [u32; 3] = [32, 8, 1];
@@ -252,7 +253,7 @@ fn parse<T: DeserializeOwned>(text: &str) -> serde_json::Result<T> {
         return Err(error);
     };
     bring_times_into_range(&mut value);
-    serde_json::from_value(value).map_err(|_| error)
+    json_text::from_value(&value).map_err(|_| error)
 }
 
 fn bring_times_into_range(value: &mut Value) {

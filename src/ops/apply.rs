@@ -13,6 +13,7 @@ use super::manifest::{Manifest, title};
 use super::seed::Run;
 use super::wait::Wait;
 use crate::domain::{dns_subdomain, is_label_value, is_qualified_name, show};
+use crate::json_text;
 use crate::kube_ext::call::{reason, send};
 
 pub(super) const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
@@ -113,7 +114,7 @@ pub(crate) fn simulate(given: &Manifest, old: &Manifest, new: &mut Manifest, unn
                 .map(|side| side.clone().find(|it| it.meta().name == object.meta().name));
             if let Some((given, old)) = given.zip(old) {
                 let written = Written::of(given, &old.namespace().unwrap_or_default());
-                if let Ok(merged) = serde_json::from_value(written.merged(json!(old), unnoted)) {
+                if let Ok(merged) = json_text::from_value(&written.merged(json!(old), unnoted)) {
                     *object = merged;
                 }
             }

@@ -20,6 +20,7 @@ use crate::bounds::Bound;
 use crate::controllers::references::contents_of;
 use crate::crd::{ControlPlane, EtcdCluster, NodePool};
 use crate::domain::{list_items, show, unknown_fields, untrusted};
+use crate::json_text;
 use crate::own_image::{self, HasAgent as _};
 use crate::resolve::fields::{Content, source_references};
 use crate::resolve::fields::{ContentRef, ReferencedData};
@@ -126,7 +127,7 @@ pub(crate) fn parse(
         for document in documents(&name, text)? {
             if document["apiVersion"] == API_VERSION {
                 let known: ObjectMeta =
-                    serde_json::from_value(document["metadata"].clone()).unwrap_or_default();
+                    json_text::from_value(&document["metadata"]).unwrap_or_default();
                 manifest.skip_unknown(&document, &json!({"metadata": known}), "metadata");
             }
             match (&document["apiVersion"], document["kind"].as_str()) {

@@ -10,6 +10,7 @@ use super::Result;
 use crate::backup::{self, Identities};
 use crate::bounds::Bound;
 use crate::capsule::{Capsule, Owner};
+use crate::json_text;
 use crate::objects::kept::Kept;
 use crate::ops::files::{context, private_folder, write_file};
 use crate::ops::identity::Recipient;
@@ -87,7 +88,7 @@ pub(crate) fn keys(folder: &Path, name: &str, identities: &Identities) -> Result
     let keys = folder.join(state::KEYS);
     let path = keys.display();
     let copy = document(&open(&keys, identities)?)
-        .and_then(|copy| serde_json::from_value::<Secret>(copy).ok());
+        .and_then(|copy| json_text::from_value::<Secret>(&copy).ok());
     let kept = copy.as_ref().and_then(Kept::read);
     let kept = kept.ok_or_else(|| format!("{path} is not what seedbed up writes"))?;
     let ca = crate::pki::secret_names::ca(name, crate::pki::Ca::Cluster);

@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 
 use super::FIELD_MANAGER;
 use super::client::CALL_DEADLINE;
+use crate::json_text;
 use crate::kube_ext::apply::live;
 use crate::kube_ext::call::CallError;
 
@@ -93,5 +94,5 @@ where
 {
     let kind = ApiResource::erase::<K>(&());
     let found = live(client, &kind, Some("kube-system"), name, CALL_DEADLINE).await?;
-    Ok(found.and_then(|found| serde_json::from_value(found).ok()))
+    Ok(found.and_then(|found| json_text::from_value(&found).ok()))
 }

@@ -18,6 +18,8 @@
 pub mod bounds;
 pub mod conditions;
 pub mod domain;
+#[doc(hidden)]
+pub mod json_text;
 pub mod machine;
 pub mod machine_config;
 pub mod manifests;

@@ -1,4 +1,4 @@
-//! The machines here have Seedbed's own rendering, which `tests/oracles/` compares with kubeadm's. `tests/e2e/adoption.rs` has real ones.
+//! The machines here have Seedbed's own rendering, which `tests/oracles/` compares with kubeadm's. `tests/e2e/adopted.rs` has real ones.
 
 use std::collections::BTreeSet;
 

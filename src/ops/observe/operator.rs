@@ -14,6 +14,7 @@ use tokio::time::timeout;
 
 use crate::crd::ControlPlane;
 use crate::domain::{NodeName, untrusted};
+use crate::json_text;
 use crate::report::probes::{Operator, Refusal};
 
 /// Where `seedbed up` installs the operator, and under which name.
@@ -64,7 +65,7 @@ async fn try_read(client: &Client, lease: Option<&str>) -> Option<Operator> {
         .await
         .ok()?
         .to_bytes();
-    let spec = serde_json::from_slice::<Lease>(&body).ok()?.spec?;
+    let spec = json_text::from_slice::<Lease>(&body).ok()?.spec?;
     // The API server's clock is closer to the operator's than a laptop's is.
     let now = jiff::fmt::rfc2822::parse(head.headers.get(http::header::DATE)?.to_str().ok()?)
         .ok()?

@@ -21,6 +21,7 @@ use crate::crd::{
     RestoreRole, RestoreSource, RestoredBackup, RestoredCluster, RestoredKind, Survivors,
 };
 use crate::domain::{ClusterId, MemberId, peer_url};
+use crate::json_text;
 use crate::machine::Refusal;
 use crate::machine::restore::{RestoreReport, RestoreTask, Staging};
 use crate::membership::{machine_and_generation, member_name};
@@ -117,7 +118,7 @@ fn stacked(object: &ControlPlane) -> serde_json::Result<EtcdCluster> {
         json!({"version": "", "size": object.spec.replicas, "machines": object.spec.machines});
     Ok(EtcdCluster::new(
         &object.name_any(),
-        serde_json::from_value(spec)?,
+        json_text::from_value(&spec)?,
     ))
 }
 

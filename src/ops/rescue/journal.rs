@@ -12,6 +12,7 @@ use super::Rescue;
 use crate::crd::RestorePlan;
 use crate::deliver::Host;
 use crate::domain::{rfc3339, sha256_hex, untrusted, whole_seconds};
+use crate::json_text;
 use crate::machine::AGENT_STATE_FOLDER;
 use crate::ops::Result;
 use crate::ops::files::{context, remove};
@@ -84,7 +85,7 @@ impl Journal {
     pub(super) fn open(state: &State, now: Timestamp) -> Result<Self> {
         let path = state.file(FILE);
         if path.exists() {
-            let read = serde_json::from_slice(&context("read", &path, fs::read(&path))?);
+            let read = json_text::from_slice(&context("read", &path, fs::read(&path))?);
             return Ok(read.map_err(|_| {
                 format!(
                     "{} is damaged; copy {ON_MACHINES} of a machine there, or delete it",
@@ -216,7 +217,7 @@ mod tests {
         assert_eq!(resumed(Some("another"), 1), Resume::Replace);
         assert_eq!(resumed(None, 1), Resume::Ask);
         let stored: serde_json::Value =
-            serde_json::from_slice(&fs::read(state.file(FILE)).unwrap()).unwrap();
+            json_text::from_slice(&fs::read(state.file(FILE)).unwrap()).unwrap();
         assert_json_diff::assert_json_include!(actual: serde_json::json!(journal), expected: stored);
     }
 }

@@ -1,4 +1,4 @@
-//! Orders and the data directory. `tests/e2e/restore.rs` has the real `etcdutl`, kubelet and guard.
+//! Orders and the data directory. `tests/e2e/seeded/restore.rs` has the real `etcdutl`, kubelet and guard.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;

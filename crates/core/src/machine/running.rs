@@ -10,6 +10,7 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde_json::Value;
 
 use crate::domain::HostPort;
+use crate::json_text;
 use crate::yaml;
 
 /// How long a pod may take to end if its manifest does not say.
@@ -173,7 +174,7 @@ pub fn says_the_same(old: &[u8], new: &[u8]) -> bool {
 }
 
 fn spec(manifest: &[u8]) -> Option<PodSpec> {
-    serde_json::from_value::<Pod>(parsed(manifest)?).ok()?.spec
+    json_text::from_value::<Pod>(&parsed(manifest)?).ok()?.spec
 }
 
 fn parsed(text: &[u8]) -> Option<Value> {

@@ -19,6 +19,7 @@ pub use self::kinds::{Keyed, Versions};
 use super::{names, release};
 use crate::crd::Machine;
 use crate::domain::{Problem, ProblemReason, show};
+use crate::json_text;
 use crate::pki::secret_names::{self, CERTIFICATE};
 use crate::pki::state::SecretData;
 use crate::pki::{certificate_pins, is_issued_by};
@@ -88,9 +89,9 @@ impl Kept {
         let entry = |key: &str| copy.data.as_ref()?.get(key).map(|value| &value.0[..]);
         let ledger = entry(names::LEDGER_KEY).map(|text| String::from_utf8(text.to_vec()));
         Some(Self {
-            summary: serde_json::from_slice(entry(SUMMARY_KEY)?).ok()?,
+            summary: json_text::from_slice(entry(SUMMARY_KEY)?).ok()?,
             ledger: ledger.transpose().ok()?,
-            secrets: serde_json::from_slice(entry(SECRETS_KEY)?).ok()?,
+            secrets: json_text::from_slice(entry(SECRETS_KEY)?).ok()?,
         })
     }
 
