@@ -9,6 +9,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use etcd_client::{Certificate, Client, ConnectOptions, Identity, TlsOptions};
 use serde_json::{Value, json};
 use testbed::machine::Machine;
+use testbed::rootfs::Software;
 use testbed::s3::{BUCKET, S3};
 use testbed::stage::{NAMESPACE, Stage, condition_of};
 use testbed::wait::block_until;
@@ -134,11 +135,11 @@ pub fn measure(stage: &Stage, report: &mut Report) -> Result<()> {
 
 impl<'a> Cluster<'a> {
     fn found(stage: &'a Stage) -> Result<Self> {
-        let store = Store::start(stage)?;
+        let (store, tag) = (Store::start(stage)?, Software::built()?.tags.etcd);
         let cluster = json!({
             "apiVersion": "seedbed.dev/v1alpha1", "kind": "EtcdCluster", "metadata": {"name": "state"},
             "spec": {
-                "version": "3.7.0", "size": 1, "machines": [{"name": "e-1", "address": ADDRESS}],
+                "version": tag.split('-').next(), "size": 1, "machines": [{"name": "e-1", "address": ADDRESS}],
                 "extraArgs": [{"name": "quota-backend-bytes", "value": "4294967296"}],
                 "kubelet": {"config": {"cgroupDriver": "cgroupfs", "failCgroupV1": false, "failSwapOn": false}},
                 "backup": store.spec(),
@@ -216,7 +217,7 @@ impl<'a> Cluster<'a> {
         let mut shell = netns::command(self.stage.seed.netns(), "bash");
         shell
             .current_dir(self.stage.state.path())
-            .env("ETCDCTL", build::program(Component::Etcd, "etcdctl")?)
+            .env("ETCDCTL", build::program(Component::etcd()?, "etcdctl")?)
             .env("MEMBER", format!("https://{ADDRESS}:2379"))
             .env("RECIPIENT", recipient)
             .env("LOGIN", format!("{}:{}", s3.key_id, s3.key))
