@@ -27,7 +27,7 @@
 //! - `etcd on <m> stops`, until it gets another manifest; `starts`, `is corrupt`, `answers for another cluster`,
 //!   `has damaged data`, `has damaged data again`, `has a full disk`
 //! - `etcd of <cluster> lists a stranger`, `loses member <name>`, `has revision <n>`, `refuses changes`, `takes changes`,
-//!   `is restored from a snapshot`
+//!   `is restored from a snapshot`, `lists a learner that never starts`
 //! - `pod <namespace/name> runs on <node>`, `... runs on <node> and may not be evicted`, `pod <p> ends`;
 //!   `kube-proxy crashes on <node>`
 //! - `kubelet asks for <node> with <token id>`, `node <n> of <control plane> is deleted`;

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::golden::check_text;
 use crate::incident::Incident::{self, *};
-use crate::user::{UP, User, with_cluster};
+use crate::user::{UP, User, assert_says, with_cluster};
 
 /// A text as it reads in the user's folder, with the kubeconfig exported.
 fn as_typed(user: &User, text: &str) -> String {
@@ -177,6 +177,23 @@ fn a_server_that_stays_erased_for_long_still_has_to_be_set_up() {
             "{finding}"
         );
         user.follows_advice().await;
+    });
+}
+
+#[test]
+fn status_says_whether_a_backup_is_off_the_machines() {
+    with_cluster(async |user| {
+        const STATUS: &str = "status -f FILE --state STATE";
+        assert_says(
+            &user.succeeds(STATUS).await,
+            &["no backup is off the machines"],
+        );
+        user.succeeds("backup now --output OFFSITE").await;
+        user.waits(10).await;
+        assert_says(
+            &user.succeeds(STATUS).await,
+            &["the newest backup off the machines"],
+        );
     });
 }
 

@@ -461,7 +461,7 @@ impl EtcdApi for Clients {
         })
     }
 
-    /// Bootstrap tokens stay; `tests/e2e/restore.rs` checks that they go.
+    /// Bootstrap tokens stay; `tests/e2e/seeded/restore.rs` checks that they go.
     fn delete_prefix<'a>(&'a self, through: &'a MemberEndpoint, _: &'a str) -> Asked<'a, ()> {
         self.call(through, |_, _| Ok(()))
     }

@@ -2,7 +2,7 @@
 //! installed it, and only while the cluster has an API. `tests/seed` does the same to `move`.
 
 use crate::seed::Seed;
-use crate::user::{SERVERS, User, assert_says, with_user};
+use crate::user::{Answers, SERVERS, User, assert_says, with_user};
 
 #[test]
 fn up_and_then_restore_go_on_after_any_step() {
@@ -54,6 +54,13 @@ fn adopt_goes_on_after_any_step() {
 
         let manifest = user.runs(&format!("adopt {SERVERS}")).await.unwrap();
         user.save(&manifest);
+        let (_, said) = user
+            .tries(
+                "adopt -f FILE --state STATE --recipient KEY",
+                Answers::Nobody,
+            )
+            .await;
+        assert_says(&said, &["nothing was done"]);
         let steps = user
             .is_interrupted("adopt -f FILE --state STATE --recipient KEY --yes")
             .await;

@@ -16,6 +16,7 @@
 
 mod agent;
 mod api;
+mod boots;
 mod command;
 mod days;
 mod etcd;

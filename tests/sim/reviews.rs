@@ -67,6 +67,29 @@ fn a_colleagues_stale_file_is_shown_and_needs_a_yes() {
 }
 
 #[test]
+fn slips_in_the_file_are_questioned_or_refused() {
+    with_cluster(async |user| {
+        let right = user.edit("name: cp-4", "name: cp-5");
+        user.edit("address: 198.18.0.14", "address: 198.18.0.15");
+        user.edit("198.18.0.14", "198.18.0.15");
+        let (has_worked, said) = user.tries(UP, Answers::No).await;
+        assert!(!has_worked, "{said}");
+        assert_says(&said, &["remove cp-4 from prod?", "nothing was done"]);
+
+        user.save(&right);
+        let (has_worked, said) = user.tries(UP, Answers::No).await;
+        assert!(has_worked && !said.contains("protect NodePool"), "{said}");
+        let (_, said) = user
+            .tries("deliver prod-workers --yes --binary /bin/true", Answers::No)
+            .await;
+        assert!(
+            said.contains("is set up") && !said.contains("joining"),
+            "{said}"
+        );
+    });
+}
+
+#[test]
 fn the_virtual_ip_only_goes_on_purpose() {
     with_cluster(async |user| {
         const WAY: &str = "seedbed.dev/accept-endpoint=198.18.0.10:6443";
@@ -105,6 +128,7 @@ fn the_kubeconfig_outlives_its_server() {
         let manifest = user.succeeds(&init).await;
         user.save(&manifest);
         user.succeeds(UP).await;
+        assert_says(&user.said(), &["--context prod-cp-2"]);
         assert_eq!(server_of_kubeconfig(user), "https://198.18.0.11:6443");
         user.script(&["machine cp-1 loses power"]).await;
         user.waits(120).await;

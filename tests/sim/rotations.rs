@@ -2,7 +2,7 @@
 
 use seedbed::machine::keys;
 
-use crate::user::{Answers, UP, User, assert_says, with_cluster};
+use crate::user::{Answers, UP, User, VERSION, assert_says, with_cluster, with_user};
 
 const ROTATE: &str = "rotate -f FILE --state STATE";
 
@@ -111,6 +111,24 @@ fn new_keys_are_not_encrypted_for_a_replaced_recipient() {
                 &["give one whose public key was"],
             );
         }
+    });
+}
+
+#[test]
+fn a_single_server_keeps_its_new_keys_through_a_restore() {
+    with_user(async |user| {
+        let init = format!("init 198.18.0.11 --kubernetes-version {VERSION} --recipient KEY");
+        let manifest = user.succeeds(&init).await;
+        user.save(&manifest);
+        user.succeeds(UP).await;
+        user.succeeds("backup now --output OFFSITE").await;
+        user.succeeds(&format!("{ROTATE} --key ClusterCA --yes"))
+            .await;
+        user.succeeds("restore -f FILE --state STATE --backup OFFSITE")
+            .await;
+        user.waits(120).await;
+        assert_eq!(user.looks().await["health"], "Healthy", "{}", user.said());
+        assert_eq!(user.steps_of("ClusterCA"), 3);
     });
 }
 

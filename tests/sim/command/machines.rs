@@ -140,6 +140,13 @@ fn etcd(world: &mut World, cluster: &str, what: &[&str]) -> Result<(), &'static 
             client_urls: vec!["https://198.18.0.99:2379".to_owned()],
             is_learner: false,
         }),
+        ["lists", "a", "learner", "that", "never", "starts"] => etcd.members.push(ListedMember {
+            id: MemberId(0xa11e),
+            name: String::new(),
+            peer_urls: vec!["https://198.18.0.99:2380".to_owned()],
+            client_urls: Vec::new(),
+            is_learner: true,
+        }),
         ["loses", "member", name] => etcd.members.retain(|member| member.name != name),
         ["has", "revision", number] => etcd.revision = number.parse().map_err(|_| "no number")?,
         ["is", "restored", "from", "a", "snapshot"] => etcd.restore(),
