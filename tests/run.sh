@@ -24,7 +24,7 @@ targets_of() { # suite...
 steps_of() { # suite
     local file
     for file in "tests/$1/main.rs" "tests/e2e/$1.rs"; do
-        [ ! -e "$file" ] || sed -n '/^const STEPS/,/^];/ s/^ *\w*::\(\w*\).*/\1/p' "$file"
+        [ ! -e "$file" ] || sed 's|//.*||' "$file" | tr -d '\n' | grep -oP 'steps!\[.*?\];' | grep -oP '::\K\w+'
     done
 }
 
@@ -188,9 +188,12 @@ run_part() { # suite, part
     mapfile -t tests < <(pending "$suite" "$part")
     [ ${#tests[@]} != 0 ] || return 0
     say "$suite $part: ${#tests[@]} to run"
-    # The other suites need the Kubernetes releases that the testbed builds.
+    # The other suites need the Kubernetes releases that the testbed builds. `make soak` tries the newest one in more suites.
     export SEEDBED_READY_MADE=helm
-    [[ " default incidents life rotation vm " != *" $suite "* ]] || SEEDBED_READY_MADE+=" kubernetes"
+    case $suite in
+        default | incidents | life | rotation | vm) SEEDBED_READY_MADE+=" kubernetes" ;;
+        subnets | adopted | awkward | seeded) [ "${SEEDBED_SOAK:-}" = 1 ] || SEEDBED_READY_MADE+=" kubernetes" ;;
+    esac
     local exact=(--exact "${tests[@]}") kind=$part
     [ -z "$(steps_of "$suite")" ] || kind=steps
     case $kind in
@@ -199,7 +202,7 @@ run_part() { # suite, part
         *)
             case $suite-$part in
                 # These check how long other objects wait, which we promise only for the release build.
-                faults-seed) build/optimized.sh seedbed seedbed || exit ;;
+                hostile-seed) build/optimized.sh seedbed seedbed || exit ;;
                 # These mostly wait for API servers.
                 *-seed) exact+=(--test-threads=$((2 * $(nproc)))) ;;
             esac
@@ -240,8 +243,8 @@ mapfile -t targets < <(targets_of "${wanted[@]}" | grep -vx membership_search)
 say prerequisites
 packages=(openssl jq)
 ! is_wanted lint || packages+=(shellcheck)
-! is_wanted oracles && ! is_wanted faults || packages+=(cloud-init)
-! is_wanted faults && ! is_wanted release || packages+=(musl-gcc=musl-tools)
+! is_wanted oracles && ! is_wanted etcd || packages+=(cloud-init)
+! is_wanted hostile && ! is_wanted release || packages+=(musl-gcc=musl-tools)
 tests/testbed/prerequisites.sh "${packages[@]}"
 nextest=$(tool cargo-nextest 0.9.132 0)
 cargo metadata --locked --no-deps --format-version 1 >"$work/cargo.json"

@@ -51,6 +51,19 @@ impl<'a> Cluster<'a> {
             .collect()
     }
 
+    /// The slots of its ledger, one for each member.
+    pub fn slots(&self) -> Result<Vec<Value>> {
+        let slots = self.etcd_status()?["ledger"]["slots"].take();
+        Ok(serde_json::from_value(slots)?)
+    }
+
+    /// The machines that have a member, sorted by name.
+    pub fn serving(&self) -> Result<Vec<Arc<Machine>>> {
+        let slots = self.slots()?;
+        let names = BTreeSet::from_iter(slots.iter().filter_map(|slot| slot["machine"].as_str()));
+        names.iter().map(|name| self.stage.named(name)).collect()
+    }
+
     /// Waits until it is Ready. Returns how long that took.
     pub fn wait_ready(&self) -> Result<Duration> {
         let began = Instant::now();
@@ -176,6 +189,13 @@ pub fn run_in(machine: &Machine, program: &Path, arguments: &[&str]) -> Result<S
         std::fs::copy(program, &copy).with_context(|| format!("copy to {}", copy.display()))?;
     }
     machine.exec(&[&[inside.as_str()], arguments].concat())
+}
+
+/// Names of the servers whose certificates a machine's row in the status lists.
+pub fn servers(row: &Value) -> Vec<&str> {
+    let served = row["servedCertificates"].as_array().into_iter().flatten();
+    let names = served.filter_map(|certificate| certificate["name"].as_str());
+    names.collect()
 }
 
 /// Repeats an attempt until it succeeds, because any API server behind the load balancer may lag behind.

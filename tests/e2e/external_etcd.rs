@@ -10,8 +10,7 @@ use testbed::machine::Machine;
 use testbed::stage::{NAMESPACE, condition_of};
 use testbed::wait::block_until;
 
-use crate::agent::servers;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, servers};
 use crate::minimal;
 use crate::stage::{self, MACHINES_LIMIT, MachineStage, SEED_LIMIT, soak, tell};
 use crate::user_data;

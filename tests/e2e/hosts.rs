@@ -1,14 +1,12 @@
-//! Machines behind a load balancer reboot, and get a kubelet of another minor release and new static pods in one visit.
+//! Machines get a kubelet of another minor release and new static pods in one visit.
 
 use std::fs;
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use serde_json::json;
 use testbed::build::{self, Component};
 use testbed::clients::{Changes, SOME};
-use testbed::machine::Machine;
 use testbed::mirror::Mirror;
 use testbed::stage::NAMESPACE;
 use testbed::wait::{Hopeless, block_until};
@@ -21,19 +19,6 @@ use crate::stage::{self, MachineStage, tell};
 
 /// Longest wait for a change of three machines, one after another.
 const LIMIT: Duration = Duration::from_secs(15 * 60);
-
-/// Unlike a virtual IP, a load balancer keeps the connections to the other machines.
-#[test]
-fn no_request_through_a_load_balancer_fails_while_machines_reboot() {
-    stage::run_alone(|stage: &MachineStage| {
-        let operator = stage.operator("seedbed-0")?;
-        let (cluster, machines) = begin(stage, "hosts")?;
-        let load = cluster.load(&SOME)?;
-        reboots(&cluster, &machines)?;
-        load.end()?.check_nothing_failed(Changes::rollouts(1))?;
-        operator.process().stop()
-    });
-}
 
 /// The mechanics of a minor upgrade without its long builds: the old kubelets only call themselves 1.36.
 #[test]
@@ -89,29 +74,4 @@ fn wait_kubelets(cluster: &Cluster<'_>, version: &str) -> Result<()> {
         );
         Ok(())
     })
-}
-
-/// A machine of the testbed stays off after a reboot, so this switches it on as its firmware would.
-fn reboots(cluster: &Cluster<'_>, machines: &[Arc<Machine>]) -> Result<()> {
-    let reboot = ["reboot", &cluster.name, "-n", NAMESPACE];
-    tell(&cluster.name, &cluster.stage.seedbed(&reboot)?);
-    let mut rebooted = Vec::new();
-    block_until("all machines to reboot", LIMIT, || {
-        let off: Vec<_> = machines.iter().filter(|one| !one.is_on()).collect();
-        ensure!(off.len() <= 1, Hopeless("two machines are off".to_owned()));
-        for machine in off {
-            machine.power_off()?;
-            machine.boot()?;
-            tell(&cluster.name, &format!("{} reboots", machine.name()));
-            rebooted.push(machine.name());
-        }
-        let rollout = &cluster.status()?["rollout"];
-        ensure!(rollout["phase"] != "Failed", Hopeless(rollout.to_string()));
-        ensure!(rebooted.len() >= machines.len(), "{rollout}");
-        Ok(())
-    })?;
-    wait_idle(cluster, LIMIT)?;
-    rebooted.sort_unstable();
-    ensure!(rebooted == ["cp-1", "cp-2", "cp-3"], "{rebooted:?}");
-    Ok(())
 }

@@ -44,11 +44,12 @@ fn patch_release(cluster: &Cluster<'_>, machines: &[Arc<Machine>]) -> Result<()>
         .iter()
         .try_for_each(|machine| bring_images(machine))?;
     let names: Vec<&str> = machines.iter().map(|machine| machine.name()).collect();
-    let before = containers(cluster)?;
+    let (before, members) = (containers(cluster)?, cluster.member_ids()?);
     let version = json!({"op": "replace", "path": "/spec/version", "value": VERSIONS[1]});
     edit(cluster, &version)?;
     wait_idle(cluster, LIMIT)?;
     check_restarted(&before, &containers(cluster)?, &names)?;
+    ensure!(cluster.member_ids()? == members, "etcd has other members");
     for name in &names {
         for program in &PROGRAMS[..3] {
             let image = container(cluster, program, name, "image")?;

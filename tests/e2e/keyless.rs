@@ -46,10 +46,12 @@ fn founded(stage: &MachineStage) -> Result<()> {
     let founder = boot_as(&cluster, 1, "cp-1")?;
     cluster.wait_ready()?;
 
+    let writer = cluster.writer()?;
     patch(&cluster, &json!({"spec": {"replicas": 3}}))?;
     let second = boot_as(&cluster, 2, "cp-2_1")?;
     let third = boot_as(&cluster, 3, "cp-3_2")?;
     wait_members(&cluster, &["cp-1", "cp-2_1", "cp-3_2"])?;
+    writer.end()?.check_went_on()?;
     worker::wait_node(&cluster, &second)?;
     worker::wait_node(&cluster, &third)?;
     tell(NAME, "two control-plane machines have joined");

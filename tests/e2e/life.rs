@@ -7,16 +7,15 @@ mod runtime;
 mod slips;
 mod workers;
 
-use anyhow::Result;
 use testbed::build::{self, NEXT_CONTAINERD};
 
-use crate::journey::{self, Step};
-use crate::site::{Site, on_servers};
+use crate::journey;
+use crate::site::{Steps, on_servers};
 use crate::workloads::{found, is_healthy};
 
-pub use self::outages::frozen_holder;
+pub use self::outages::{frozen_holder, power_cut};
 
-const STEPS: &[Step<fn(&Site) -> Result<()>>] = steps![
+const STEPS: Steps = steps![
     first_day::interrupted_founding,
     first_day::self_management,
     slips::protections,
@@ -42,12 +41,12 @@ const STEPS: &[Step<fn(&Site) -> Result<()>>] = steps![
 fn journey() {
     // Built first, because a cluster that runs would slow this down.
     build::containerd_of(NEXT_CONTAINERD).unwrap();
-    journey::run(STEPS, |steps| {
+    journey::run(&[(STEPS, |steps| {
         on_servers(5, "10.0.0.10", |site| {
             if !steps.begin_with("interrupted_founding") {
                 found(site)?;
             }
             steps.run(|step| step(site).and_then(|()| is_healthy(site)))
         })
-    });
+    })]);
 }

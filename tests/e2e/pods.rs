@@ -10,7 +10,7 @@ use testbed::stage::condition_of;
 use testbed::wait::block_until;
 
 use crate::cluster::{Cluster, soon};
-use crate::stage::MACHINES_LIMIT;
+use crate::stage::{MACHINES_LIMIT, version};
 
 /// Path of the pods that tests run.
 pub const PODS: &str = "/api/v1/namespaces/default/pods";
@@ -62,7 +62,10 @@ pub fn check_service_by_name(cluster: &Cluster<'_>, machines: &[Arc<Machine>]) -
             log.contains("198.19.0.1"),
             "resolves to another address: {log}"
         );
-        ensure!(log.contains("\"gitVersion\": \"v1.37.1\""), "{log}");
+        ensure!(
+            log.contains(&format!("\"gitVersion\": \"{}\"", version()?)),
+            "{log}"
+        );
     }
     Ok(())
 }

@@ -228,7 +228,7 @@ fn rejoined(stage: &MachineStage) -> Result<()> {
 }
 
 /// Renews the certificates of all machines, as `seedbed renew` does.
-pub(super) fn renew(cluster: &Cluster<'_>) -> Result<()> {
+fn renew(cluster: &Cluster<'_>) -> Result<()> {
     let before = expiries(cluster)?;
     let renew = ["renew", &cluster.name, "-n", NAMESPACE];
     tell(&cluster.name, &cluster.stage.seedbed(&renew)?);

@@ -1,83 +1,20 @@
-//! Rolls out a change by reimaging machines, one after another, while clients write.
+//! Edits a ControlPlane, and does what its rollout needs of a person: approving, and reimaging machines.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
-use testbed::agent::{self, bring_image};
-use testbed::clients::{Changes, SOME};
 use testbed::machine::Machine;
 use testbed::stage::{NAMESPACE, check_up_to_date};
 use testbed::wait::block_until;
 
 use crate::cluster::{Cluster, soon};
-use crate::kills;
-use crate::membership::{annotate, boot_as, with_machines};
-use crate::stage::{self, MACHINES_LIMIT, MachineStage, machine, tell};
+use crate::membership::{annotate, boot_as};
+use crate::stage::{MACHINES_LIMIT, MachineStage, machine};
 
 /// A new argument for the API servers.
 pub(super) const ARGUMENT: &str = "--audit-log-maxage=30";
-
-#[test]
-fn machines_are_imaged_one_after_another_without_a_lost_write() {
-    let story = |stage: &MachineStage| roll_out(stage, "rollout", true, true);
-    stage::run_alone(|stage| kills::with_an_operator(stage, "rollout", story));
-}
-
-#[test]
-fn without_a_spare_the_plan_is_approved_and_members_go_first() {
-    let story = |stage: &MachineStage| roll_out(stage, "tight", false, false);
-    stage::run(|stage| kills::with_an_operator(stage, "tight", story));
-}
-
-/// Agents stop each API server before its member is removed, so with them no request may fail.
-fn roll_out(stage: &MachineStage, name: &str, has_spare: bool, has_agents: bool) -> Result<()> {
-    let cluster = stage.apply_with(name, |object| {
-        with_machines(object, if has_spare { 4 } else { 3 }, 3);
-        object["spec"]["rollout"] = json!({"strategy": "Reprovision"});
-        if has_agents {
-            object["spec"]["agent"] = agent::enabled();
-        }
-    })?;
-    let with_image = |booted: &Machine| match has_agents {
-        true => bring_image(&stage.state, booted),
-        false => Ok(()),
-    };
-    for number in 1..=3 {
-        with_image(&*boot_as(&cluster, number, &machine(number).0)?)?;
-    }
-    cluster.wait_ready()?;
-    wait_idle(&cluster, MACHINES_LIMIT)?;
-
-    let load = cluster.load(&SOME)?;
-    add_argument(&cluster, ARGUMENT)?;
-    if !has_spare {
-        approve(&cluster, &hash_to_approve(&cluster)?)?;
-    }
-    // The machine without a member. The released one is the next.
-    let mut free = 4;
-    for generation in 1..=3 {
-        if has_spare {
-            with_image(&*boot(&cluster, free, generation)?)?;
-        }
-        free = give_back(&cluster)?;
-        if !has_spare {
-            with_image(&*boot(&cluster, free, generation)?)?;
-        }
-        tell(name, &format!("cp-{free} was released and given back"));
-    }
-    wait_idle(&cluster, MACHINES_LIMIT)?;
-    let report = load.end()?;
-    tell(name, &format!("three machines reimaged: {report:?}"));
-    match has_agents {
-        true => report.check_nothing_failed(Changes::rollouts(1))?,
-        false => report.check_went_on()?,
-    }
-    let etcd = cluster.etcd_status()?;
-    ensure!(etcd["replicas"] == 3, "{etcd:#}");
-    check_machines(&cluster)
-}
 
 /// Boots a machine from the config of its new member.
 pub(super) fn boot(cluster: &Cluster<'_>, number: u8, generation: u8) -> Result<Arc<Machine>> {

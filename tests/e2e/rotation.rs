@@ -4,13 +4,11 @@ mod adopted;
 mod keys;
 mod stolen;
 
-use anyhow::Result;
-
-use crate::journey::{self, Step};
-use crate::site::{Site, on_servers};
+use crate::journey;
+use crate::site::{Steps, on_servers};
 use crate::workloads::{found, is_healthy};
 
-const STEPS: &[Step<fn(&Site) -> Result<()>>] = steps![
+const STEPS: Steps = steps![
     // Faults F42 to F47 of tests/offline/docs/faults.md.
     keys::all_keys_with_faults,
     keys::old_copies,
@@ -18,12 +16,12 @@ const STEPS: &[Step<fn(&Site) -> Result<()>>] = steps![
 
 #[test]
 fn journey() {
-    journey::run(STEPS, |steps| {
+    journey::run(&[(STEPS, |steps| {
         on_servers(5, "10.0.0.10", |site| {
             found(site)?;
             site.run("kubectl create secret generic old --from-literal=it=readable && seedbed backup now --output first")?;
             stolen::steal(site)?;
             steps.run(|step| step(site).and_then(|()| is_healthy(site)))
         })
-    });
+    })]);
 }

@@ -8,10 +8,11 @@ use serde_json::{Value, json};
 use testbed::clients::{Load, Work};
 use testbed::machine::Machine;
 use testbed::servers::Servers;
-use testbed::stage::{check_up_to_date, condition_of};
+use testbed::stage::check_up_to_date;
 use testbed::wait::{Hopeless, block_until};
 use testbed::{StateDir, checkout};
 
+use crate::journey::Step;
 use crate::stage::{MACHINES_LIMIT, tell};
 
 pub const UP: &str = "seedbed up -f cluster.yaml";
@@ -19,6 +20,8 @@ pub const KUBECONFIG: &str = "/root/prod.seedbed/kubeconfig";
 /// The objects of `init`'s manifest, as kubectl names them.
 pub const CONTROL_PLANE: &str = "controlplanes.seedbed.dev/prod";
 pub const POOL: &str = "nodepools.seedbed.dev/prod-workers";
+
+pub type Steps = &'static [Step<fn(&Site) -> Result<()>>];
 
 pub struct Site<'a> {
     pub state: &'a StateDir,
@@ -77,6 +80,14 @@ impl Site<'_> {
         Ok(said)
     }
 
+    /// Checks that a command fails, and names each of these fields, machines or files.
+    pub fn refuses(&self, line: &str, names: &[&str]) -> Result<()> {
+        let said = self.fails(line)?;
+        let has_all = names.iter().all(|name| said.contains(name));
+        ensure!(has_all, "{line} does not name {names:?}:\n{said}");
+        Ok(())
+    }
+
     pub fn attempt(&self, line: &str) -> Result<(bool, String)> {
         let script = format!("cd; export KUBECONFIG={KUBECONFIG}; exec 2>&1; {line}");
         let laptop = &self.servers.laptop;
@@ -88,7 +99,9 @@ impl Site<'_> {
     /// What a command prints as JSON, whatever its exit code.
     pub fn json(&self, line: &str) -> Result<Value> {
         let (_, said) = self.attempt(line)?;
-        serde_json::from_str(&said).context(said)
+        // Notes on standard error come first.
+        let start = said.find("{\n").unwrap_or_default();
+        serde_json::from_str(&said[start..]).context(said)
     }
 
     pub fn get(&self, object: &str) -> Result<Value> {
@@ -132,19 +145,9 @@ impl Site<'_> {
     /// Waits until all machines of these objects run what their present specs say.
     pub fn awaits_rollouts(&self, objects: &[&str]) -> Result<()> {
         block_until("the rollouts", MACHINES_LIMIT, || {
-            objects.iter().try_for_each(|object| {
-                let found = self.get(object)?;
-                if *object != POOL {
-                    return check_up_to_date(&found);
-                }
-                // A NodePool has no settled generation.
-                let status = &found["status"];
-                let is_current = status["observedGeneration"] == found["metadata"]["generation"];
-                let is_done = condition_of(&found, "UpToDate") == Some("True")
-                    && status["rollout"]["phase"] == "Idle";
-                ensure!(is_current && is_done, "{}", status["rollout"]);
-                Ok(())
-            })
+            objects
+                .iter()
+                .try_for_each(|object| check_up_to_date(&self.get(object)?))
         })
     }
 
@@ -154,8 +157,9 @@ impl Site<'_> {
             let mut found = self.get(object)?;
             let is_current =
                 found["status"]["observedGeneration"] == found["metadata"]["generation"];
+            // A pool keeps its generation when it inherits a setting, so it is up to date at first.
             ensure!(
-                check_up_to_date(&found).is_err(),
+                object == POOL || check_up_to_date(&found).is_err(),
                 Hopeless("it has succeeded".to_owned())
             );
             let rollout = &mut found["status"]["rollout"];

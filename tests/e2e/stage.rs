@@ -6,7 +6,7 @@ use std::ops::Deref;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::{Value, json};
 use testbed::loadbalancer::LoadBalancer;
 use testbed::machine::Machine;
@@ -14,7 +14,7 @@ use testbed::process::Process;
 use testbed::progress::{self, say};
 use testbed::stage::{Inventory, NAMESPACE, Stage};
 use testbed::wait::block_until;
-use testbed::{StateDir, example, process};
+use testbed::{Component, StateDir, example, process};
 
 use crate::audit::Audit;
 use crate::cluster::Cluster;
@@ -58,13 +58,16 @@ pub fn machine(number: u8) -> (String, Ipv4Addr) {
     (format!("cp-{number}"), address)
 }
 
-/// Runs a test on a new stage. If the test fails, panics with the logs of the operator, the seed and the machines.
+/// Runs a test on a new stage. An error has the logs of the operator, the seed and the machines.
+pub fn on_stage(test: impl FnOnce(&MachineStage) -> Result<()>) -> Result<()> {
+    let stage = MachineStage::start()?;
+    test(&stage).map_err(|error| anyhow!("{error:#}\n{}", stage.report()))?;
+    stage.power_off()
+}
+
+/// The same for a test that is no step of a journey.
 pub fn run(test: impl FnOnce(&MachineStage) -> Result<()>) {
-    let stage = MachineStage::start().expect("a stage");
-    if let Err(error) = test(&stage) {
-        panic!("{error:#}\n{}", stage.report());
-    }
-    stage.power_off().expect("all machines off");
+    on_stage(test).unwrap();
 }
 
 /// The same for a test that lets no request fail. `.config/nextest.toml` must not let it run beside another one.
@@ -145,6 +148,12 @@ impl MachineStage {
         self.machine_from(name, address, &self.stage.user_data(cluster, name)?)
     }
 
+    /// A machine that was provided earlier.
+    pub fn named(&self, name: &str) -> Result<Arc<Machine>> {
+        let found = lock(&self.machines).get(name).cloned();
+        found.with_context(|| format!("there is no machine {name:?}"))
+    }
+
     /// Gives everything an additional IPv6 address. The endpoint has one while the returned process lives.
     pub fn add_ipv6(&self) -> Result<Process> {
         self.stage.add_ipv6()?;
@@ -210,6 +219,7 @@ impl MachineStage {
 pub fn manifest(name: &str) -> Result<Value> {
     const POLICY: &str = "/etc/kubernetes/audit-policy.json";
     let mut object = example::control_plane(name)?;
+    object["spec"]["version"] = json!(version()?);
     let arg = |name: &str, value: &str| json!({"name": name, "value": value});
     object["spec"]["apiServer"] = json!({
         "extraArgs": [arg("audit-policy-file", POLICY), arg("audit-log-path", WORKLOAD_AUDIT)],
@@ -234,6 +244,11 @@ pub fn manifest(name: &str) -> Result<Value> {
         .context("no files")?
         .push(json!({"path": POLICY, "content": policy.to_string()}));
     Ok(object)
+}
+
+/// The release of Kubernetes on the machines. It depends on whether the suite takes its programs ready-made.
+pub fn version() -> Result<String> {
+    Ok(format!("v{}", Component::Kubernetes.version()?))
 }
 
 /// Prints progress, with the test's name in front.

@@ -13,7 +13,7 @@ use testbed::images;
 use testbed::machine::Machine;
 use testbed::mirror::Mirror;
 use testbed::rootfs::{self, Rootfs, Software};
-use testbed::stage::{NAMESPACE, condition_of};
+use testbed::stage::{NAMESPACE, check_up_to_date};
 use testbed::wait::block_until;
 
 use crate::cluster::Cluster;
@@ -107,7 +107,9 @@ fn wait_upgraded(
     cluster: &Cluster<'_>,
     workers: &[Arc<Machine>],
 ) -> Result<()> {
-    wait_up_to_date(stage)?;
+    block_until("every worker to be up to date", LIMIT, || {
+        check_up_to_date(&stage.get("nodepool", POOL)?)
+    })?;
     for worker in workers {
         let node = cluster.kubectl(&["get", "node", worker.name(), "-o", "json"])?;
         let node: Value = serde_json::from_str(&node)?;
@@ -168,16 +170,4 @@ fn change(stage: &MachineStage, spec: &Value) -> Result<()> {
     let object = ["-n", NAMESPACE, "patch", "nodepool", POOL];
     let patch = [&object[..], &["--type=merge", "-p", &patch]].concat();
     stage.kubectl(&patch).map(drop)
-}
-
-/// Waits until every worker is up to date with the current spec.
-fn wait_up_to_date(stage: &MachineStage) -> Result<()> {
-    block_until("every worker to be up to date", LIMIT, || {
-        let pool = stage.get("nodepool", POOL)?;
-        let status = &pool["status"];
-        let is_current = status["observedGeneration"] == pool["metadata"]["generation"];
-        let has_all = condition_of(&pool, "UpToDate") == Some("True");
-        ensure!(is_current && has_all, "{status:#}");
-        Ok(())
-    })
 }

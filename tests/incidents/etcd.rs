@@ -26,6 +26,7 @@ fn fill(cluster: &Cluster, name: &str) -> Result<()> {
     Ok(())
 }
 
+/// F35.
 pub fn full_of_history(cluster: &Cluster) -> Result<()> {
     fill(cluster, "large")?;
     let advice = cluster.finds("DatabaseFull", None)?;

@@ -8,7 +8,7 @@ folder=$(mktemp -d)
 running=""
 trap '[ -z "$running" ] || kill -- "-$running"; rm -rf "$folder"' EXIT
 cd "$folder"
-unset RESUME STEPS SEEDBED_SOAK SCENARIO WALKS SEEDBED_{FAULTS,LIVE,LIVE_SEED,MODEL_SEED,MODEL_WALKS}
+unset RESUME STEPS SEEDBED_SOAK SCENARIO WALKS SEEDBED_{LIVE,LIVE_SEED,MODEL_SEED,MODEL_WALKS}
 export CARGO_TARGET_DIR=$folder/target SEEDBED_CACHE=$folder/cache PROPTEST_RNG_SEED=1 CARGO_TERM_COLOR=never
 
 mkdir -p src tests/{e2e,incidents,testbed} cache/tools cache/bin/{etcd-3.6,etcd,containerd,coredns}
@@ -43,7 +43,7 @@ target tests/sim.rs days::test
 target tests/seed.rs lease::test
 target tests/formats.rs chart::test
 echo '#[test] #[ignore] fn capture() { panic!() }' >>tests/formats.rs
-target tests/e2e.rs rescue::one_command bring_up::test flux::test renewal::test
+target tests/e2e.rs rescue::one_command field_cases::test flux::test renewal::test
 for name in etcd machines oracles membership_search; do
     target "tests/$name.rs"
 done
@@ -73,7 +73,7 @@ const STEPS: &[Step] = steps![
 #[test]
 fn every_incident() { run_steps() }
 END
-printf 'const STEPS = steps![\n    day::one,\n    day::two,\n];\n' >tests/e2e/life.rs
+printf 'const STEPS = steps![\n    // Not day::this.\n    day::one,\n];\nconst MORE = steps![day::two];\nuse no::step;\n' >tests/e2e/life.rs
 echo 'mod life { #[test] fn journey() { crate::run_steps() } }' >>tests/e2e.rs
 cargo generate-lockfile --quiet --offline
 
@@ -90,26 +90,26 @@ expect() { # exit status and last line, tests that run, suite...
     [ "$status: $(tail -n 1 said)" = "$1" ] || fail "expected $1, and the status is $status"
     [ "$(sort ran | xargs)" = "$2" ] || fail "expected $2 to run, not $(sort ran | xargs)"
 }
-suites=(default incidents life e2e)
-all="bring_up chart days docs first flux lease one rescue second two unit"
+suites=(default incidents life layouts)
+all="chart days docs field_cases first flux lease one rescue second two unit"
 
 # It goes on after failures and crashes, and names them.
 FAIL="unit days first one rescue" CRASH="lease flux" expect "1: 5 passed, 7 failed" "$all" "${suites[@]}"
 says "unit was told to fail"
 says "rescue was told to fail"
-says "^FAILED: e2e e2e flux::test"
+says "^FAILED: layouts e2e flux::test"
 says "^FAILED, did not end: default seed lease::test"
 says "^ignored: default formats capture"
 says "^incidents +1 +1 +0 +0 +1m01s"
 
 # Passes stand, but not for the full length.
 RESUME=1 expect "0: 12 passed, 0 failed" "days first flux lease one rescue unit" "${suites[@]}"
-RESUME=1 expect "0: 2 passed, 0 failed" "" e2e
-RESUME=1 SEEDBED_SOAK=1 expect "0: 2 passed, 0 failed" "bring_up flux" e2e
+RESUME=1 expect "0: 2 passed, 0 failed" "" layouts
+RESUME=1 SEEDBED_SOAK=1 expect "0: 2 passed, 0 failed" "field_cases flux" layouts
 
 # Without RESUME, everything runs again. An interruption ends the test, and keeps the results so far.
 : >ran
-HANG=flux setsid tests/run.sh e2e >said 2>&1 &
+HANG=flux setsid tests/run.sh layouts >said 2>&1 &
 running=$!
 for _ in {1..600}; do
     ! grep -qx flux ran || break
@@ -119,14 +119,14 @@ kill -- "-$running"
 ! wait "$running" || fail "it has succeeded although it was interrupted"
 running=""
 says "^1 passed, 1 failed"
-RESUME=1 expect "0: 2 passed, 0 failed" flux e2e
+RESUME=1 expect "0: 2 passed, 0 failed" flux layouts
 
 # Mistakes fail the run.
 expect "1: 0 passed, 1 failed" "" no_such_suite
 expect "1: 0 passed, 1 failed" "" soak-clocks
 SEEDBED_SOAK=1 expect "0: 1 passed, 0 failed" renewal soak-clocks
 echo '#[test] fn forgotten() {}' >>tests/e2e.rs
-expect "1: 2 passed, 1 failed" "bring_up flux" e2e
+expect "1: 2 passed, 1 failed" "field_cases flux" layouts
 says "^NOT RUN: no-suite e2e forgotten"
 echo mistake >>tests/e2e.rs
-expect "1: 0 passed, 1 failed" "" e2e
+expect "1: 0 passed, 1 failed" "" layouts

@@ -15,7 +15,8 @@ const DEPLOYMENT: &str = "/apis/apps/v1/namespaces/kube-system/deployments/cored
 /// Another tag for the image of CoreDNS.
 const NEXT: &str = "next";
 
-/// F40.
+/// F40. CoreDNS gets another image, and somebody has put an unknown plugin into the Corefile. The edit stays, new pods fail,
+/// and one old pod stays Ready.
 pub fn corefile_is_edited(trial: &mut Trial<'_>) -> Result<String> {
     let cluster = &trial.cluster;
     wait_addons(cluster)?;
@@ -79,7 +80,7 @@ fn set_corefile(cluster: &Cluster<'_>, text: &str) -> Result<()> {
     cluster.kubectl(&arguments).map(drop)
 }
 
-/// F41.
+/// F41. Somebody disables kube-proxy in the spec, and then deletes it. Seedbed neither removes nor creates it.
 pub fn kube_proxy_is_replaced(trial: &mut Trial<'_>) -> Result<String> {
     let cluster = &trial.cluster;
     let daemon_set = |verb: &[&str]| {

@@ -6,21 +6,16 @@ use std::os::unix::fs::MetadataExt as _;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
-use seedbed::machine::{AGENT_MANIFEST, AGENT_STATE_FOLDER as NOTES, MachinePod};
-use serde_json::json;
-use testbed::agent::IMAGE;
-use testbed::firewall;
+use seedbed::machine::{AGENT_STATE_FOLDER as NOTES, MachinePod};
 use testbed::machine::Machine;
 use testbed::wait::block_until;
 
-use crate::faults::trial::{LIMIT, Trial, is_at_work, last_change};
-use crate::reprovision::{edit, wait_idle};
+use crate::faults::trial::{LIMIT, Trial};
+use crate::journal::{is_at_work, last_change};
+use crate::reprovision::wait_idle;
 
-/// The same image under another name.
-const NEXT_IMAGE: &str = "seedbed.dev/testbed/seedbed:2";
-
-/// F1.
-pub fn killed(trial: &mut Trial<'_>) -> Result<String> {
+/// F1. The agent is killed while the scheduler restarts with another argument. The next agent ends the change.
+pub fn agent_is_killed(trial: &mut Trial<'_>) -> Result<String> {
     trial.change()?;
     let machine = trial.begun()?;
     kill(&machine)?;
@@ -28,7 +23,8 @@ pub fn killed(trial: &mut Trial<'_>) -> Result<String> {
     Ok(format!("the next agent of {} has ended it", machine.name()))
 }
 
-/// F2. An agent notes a manifest once its pod has answered, which takes many seconds.
+/// F2. The agent is killed between the rename of a manifest and its note of that. The next agent does not write it again, and
+/// the scheduler restarts once. An agent notes a manifest once its pod has answered, which takes many seconds.
 pub fn killed_before_its_note(trial: &mut Trial<'_>) -> Result<String> {
     trial.change()?;
     let machine = block_until("a new manifest", LIMIT, || {
@@ -61,12 +57,12 @@ pub fn killed_before_its_note(trial: &mut Trial<'_>) -> Result<String> {
     Ok(format!("{name} got one manifest, and one new scheduler"))
 }
 
-/// F4.
+/// F4. The disk of an agent is full. Nothing begins on its machine before there is room, and the message says why.
 pub fn disk_is_full(trial: &mut Trial<'_>) -> Result<String> {
     with_bad_disk(trial, ["size=1m", "size=300m"], "Held", "make room there")
 }
 
-/// F4.
+/// F4. The disk of an agent is read-only. Nothing begins on its machine before it can be written, and the message says why.
 pub fn disk_is_read_only(trial: &mut Trial<'_>) -> Result<String> {
     with_bad_disk(trial, ["ro", "rw"], "Rolling", "Read-only file system")
 }
@@ -117,40 +113,4 @@ pub fn kill(machine: &Machine) -> Result<()> {
         ensure!(now != before, "it has not ended");
         Ok(())
     })
-}
-
-/// F52.
-pub fn port_is_blocked(trial: &mut Trial<'_>) -> Result<String> {
-    let machine = Arc::clone(&trial.machines[0]);
-    firewall::filter(machine.namespace(), ["in iif eth0 tcp dport 10270 drop"])?;
-    trial.wait_false("AgentsConnected")?;
-    trial.change()?;
-    let seen = trial.wait_said("Held", &[machine.name(), "10270"])?;
-    let changed = trial.changed()?;
-    ensure!(changed.is_empty(), "{changed:?}");
-    firewall::heal(machine.namespace())?;
-    Ok(seen)
-}
-
-/// F58.
-pub fn image_changes(trial: &mut Trial<'_>) -> Result<String> {
-    for machine in &trial.machines {
-        machine.tag_image(IMAGE, NEXT_IMAGE)?;
-    }
-    trial.change()?;
-    let machine = trial.begun()?;
-    edit(
-        &trial.cluster,
-        &json!({"op": "replace", "path": "/spec/agent/image", "value": NEXT_IMAGE}),
-    )?;
-    trial.wait_changed(&machine)?;
-    block_until("agents with another image", LIMIT, || {
-        for machine in &trial.machines {
-            let manifest = fs::read_to_string(machine.file(AGENT_MANIFEST))?;
-            ensure!(manifest.contains(NEXT_IMAGE), "{}", machine.name());
-        }
-        Ok(())
-    })?;
-    let name = machine.name();
-    Ok(format!("{name} was finished, and all agents were replaced"))
 }

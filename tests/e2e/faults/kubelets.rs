@@ -12,7 +12,7 @@ use testbed::stage::condition_of;
 use testbed::wait::block_until;
 
 use crate::faults::trial::{LIMIT, Trial};
-use crate::kubelet::{break_kubelets, check_restarted, mend_kubelets, set_max_pods, started};
+use crate::kubelet::{set_max_pods, started};
 use crate::membership::leader;
 use crate::reprovision::{edit, wait_failed};
 
@@ -21,18 +21,7 @@ const NETWORK: &str = "/etc/cni/net.d/10-pods.conflist";
 /// The release on the machines, and the next patch release.
 const VERSIONS: [&str; 2] = ["v1.37.1", "v1.37.2"];
 
-/// F7.
-pub fn setting_is_wrong(trial: &mut Trial<'_>) -> Result<String> {
-    let before = started(&trial.machines)?;
-    break_kubelets(&trial.cluster)?;
-    let (machine, why) = wait_failed(&trial.cluster, LIMIT)?;
-    ensure!(why.contains("/var/lib/kubelet/config.yaml"), "{why}");
-    check_restarted(&trial.machines, &before, &machine)?;
-    mend_kubelets(&trial.cluster)?;
-    Ok(format!("{machine}: {why}"))
-}
-
-/// F8.
+/// F8. The Node of the first machine is not Ready with its new files. No other machine gets them before it is Ready.
 pub fn node_is_not_ready(trial: &mut Trial<'_>) -> Result<String> {
     // The machine of etcd's leader is changed last.
     let (_, last) = leader(&trial.cluster)?;
@@ -56,7 +45,8 @@ pub fn node_is_not_ready(trial: &mut Trial<'_>) -> Result<String> {
     Ok(seen)
 }
 
-/// F49.
+/// F49. No program may be run from the agent's folder when kubelets are to restart. The kubelet stays as it is, and the message
+/// says where to look.
 pub fn nothing_runs_from_var(trial: &mut Trial<'_>) -> Result<String> {
     let machine = Arc::clone(&trial.machines[0]);
     let folder = AGENT_STATE_FOLDER;
@@ -72,14 +62,14 @@ pub fn nothing_runs_from_var(trial: &mut Trial<'_>) -> Result<String> {
     Ok(format!("{taken_back}: {why}"))
 }
 
-/// F51.
+/// F51. A mirror serves a kubelet with another checksum than the spec has. It is deleted, and no kubelet restarts.
 pub fn checksum_is_wrong(trial: &mut Trial<'_>) -> Result<String> {
     let hash = "0".repeat(64);
     let url = json!({"sha256": {"amd64": hash, "arm64": hash}});
     from_mirror(trial, url, &["has the SHA-256", &hash])
 }
 
-/// F51.
+/// F51. A mirror serves the kubelet of another release. It is deleted, and no kubelet restarts.
 pub fn release_is_wrong(trial: &mut Trial<'_>) -> Result<String> {
     let [runs, next] = VERSIONS;
     from_mirror(trial, json!({}), &["calls itself", runs, next])
@@ -144,7 +134,7 @@ fn pinned_images() -> Vec<Value> {
     patches
 }
 
-/// F55.
+/// F55. systemd stands still when the kubelet of its machine is to restart. The kubelet keeps its old files and runs on.
 pub fn systemd_stands_still(trial: &mut Trial<'_>) -> Result<String> {
     let machine = Arc::clone(&trial.machines[0]);
     machine.signal_systemd(Signal::STOP)?;

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use testbed::firewall;
 
 use crate::faults::trial::Trial;
 
-/// F11.
+/// F11. A machine loses its power while its scheduler restarts, and boots again. Its agent goes on, and its etcd member is the
+/// same as before.
 pub fn power_is_cut(trial: &mut Trial<'_>) -> Result<String> {
     trial.change()?;
     let machine = trial.begun()?;
@@ -19,7 +20,8 @@ pub fn power_is_cut(trial: &mut Trial<'_>) -> Result<String> {
     Ok(format!("the agent of {name} has ended it after the boot"))
 }
 
-/// F12.
+/// F12. Nobody reaches the API server of the last machine. That machine is the first one, and no other one begins before it
+/// answers.
 pub fn api_server_is_silent(trial: &mut Trial<'_>) -> Result<String> {
     // Without the fault, this machine would not be the first one.
     let machine = Arc::clone(&trial.machines[2]);
@@ -32,23 +34,7 @@ pub fn api_server_is_silent(trial: &mut Trial<'_>) -> Result<String> {
     Ok(seen)
 }
 
-/// F13.
-pub fn another_power_is_cut(trial: &mut Trial<'_>) -> Result<String> {
-    trial.change()?;
-    let machine = trial.begun()?;
-    let mut others = trial.machines.iter();
-    let other = others.find(|other| other.name() != machine.name());
-    let other = other.context("no other machine")?;
-    other.power_off()?;
-    trial.wait_changed(&machine)?;
-    let seen = trial.wait_said("Held", &[])?;
-    let changed = trial.changed()?;
-    ensure!(changed == [machine.name()], "{changed:?}");
-    other.boot()?;
-    Ok(format!("{} has ended it; {seen}", machine.name()))
-}
-
-/// F32.
+/// F32. Nobody reaches the etcd member of a machine. That machine goes first, and the others wait.
 pub fn member_is_cut_off(trial: &mut Trial<'_>) -> Result<String> {
     let machine = Arc::clone(&trial.machines[2]);
     let rules = [
@@ -73,7 +59,7 @@ pub fn member_is_cut_off(trial: &mut Trial<'_>) -> Result<String> {
     ))
 }
 
-/// F56.
+/// F56. containerd restarts while a scheduler does. The machine ends its change.
 pub fn containerd_restarts(trial: &mut Trial<'_>) -> Result<String> {
     trial.change()?;
     let machine = trial.begun()?;

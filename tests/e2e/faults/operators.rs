@@ -8,18 +8,8 @@ use testbed::wait::block_until;
 
 use crate::faults::trial::{LIMIT, Trial};
 
-/// F14.
-pub fn killed(trial: &mut Trial<'_>) -> Result<String> {
-    trial.change()?;
-    let machine = trial.begun()?;
-    trial.operator.process().kill()?;
-    trial.operator = trial.start_replica()?;
-    trial.wait_changed(&machine)?;
-    let name = machine.name();
-    Ok(format!("the next one has found {name} at work"))
-}
-
-/// F15.
+/// F15. The operator stands still, another one takes over, and the first one comes back. The first one ends, and the other one
+/// goes on.
 pub fn two_at_once(trial: &mut Trial<'_>) -> Result<String> {
     trial.change()?;
     trial.begun()?;

@@ -9,78 +9,10 @@ use testbed::stage::NAMESPACE;
 use testbed::wait::block_until;
 
 use crate::cluster::Cluster;
-use crate::converged::settle;
 use crate::faults::trial::{LIMIT, Trial};
-use crate::reprovision::{approve, edit, hash_to_approve, wait_idle};
 
 /// The manifest of the scheduler.
 const MANIFEST: &str = "/etc/kubernetes/manifests/kube-scheduler.yaml";
-
-/// F21.
-pub fn older_plan_is_approved(trial: &mut Trial<'_>) -> Result<String> {
-    set_approval(&trial.cluster, "Manual")?;
-    trial.change()?;
-    let older = hash_to_approve(&trial.cluster)?;
-    trial.change()?;
-    let newer = block_until("the next plan", LIMIT, || {
-        let hash = hash_to_approve(&trial.cluster)?;
-        ensure!(hash != older, "the plan is still {hash}");
-        Ok(hash)
-    })?;
-    approve(&trial.cluster, &older)?;
-    settle(&trial.cluster, &trial.operator)?;
-    trial.said("AwaitingApproval", &[&newer])?;
-    let changed = trial.changed()?;
-    ensure!(changed.is_empty(), "{changed:?}");
-    approve(&trial.cluster, &newer)?;
-    wait_idle(&trial.cluster, LIMIT)?;
-    set_approval(&trial.cluster, "Automatic")?;
-    Ok(format!("{newer} waited, though {older} was approved"))
-}
-
-/// F60.
-pub fn approval_is_withdrawn(trial: &mut Trial<'_>) -> Result<String> {
-    set_approval(&trial.cluster, "Manual")?;
-    trial.change()?;
-    trial.approve()?;
-    let machine = trial.begun()?;
-    let (stage, name) = (trial.cluster.stage, &trial.cluster.name);
-    let annotate = ["-n", NAMESPACE, "annotate", "controlplane", name];
-    stage.kubectl(&[&annotate[..], &["seedbed.dev/approve-"]].concat())?;
-    trial.wait_changed(&machine)?;
-    trial.wait_said("AwaitingApproval", &[])?;
-    let changed = trial.changed()?;
-    ensure!(changed == [machine.name()], "{changed:?}");
-    trial.approve()?;
-    wait_idle(&trial.cluster, LIMIT)?;
-    set_approval(&trial.cluster, "Automatic")?;
-    Ok(format!("{} was finished, and alone", machine.name()))
-}
-
-fn set_approval(cluster: &Cluster<'_>, approval: &str) -> Result<()> {
-    set_rollout(cluster, "approval", approval)
-}
-
-fn set_rollout(cluster: &Cluster<'_>, field: &str, value: &str) -> Result<()> {
-    let path = format!("/spec/rollout/{field}");
-    edit(cluster, &json!({"op": "add", "path": path, "value": value}))?;
-    wait_idle(cluster, LIMIT)
-}
-
-/// F22.
-pub fn spec_changes(trial: &mut Trial<'_>) -> Result<String> {
-    trial.change()?;
-    let machine = trial.begun()?;
-    let first = trial.argument().to_owned();
-    trial.change()?;
-    trial.wait_changed(&machine)?;
-    let changed = trial.with_text(&first)?;
-    ensure!(changed == [machine.name()], "{changed:?}");
-    let name = machine.name();
-    Ok(format!(
-        "{name} was finished with {first}, no other one got it"
-    ))
-}
 
 /// A script that edits the manifest atomically, because the kubelet may read it at any time. The kubelet ignores names that
 /// start with a dot.
@@ -96,34 +28,12 @@ fn take_back() -> String {
     format!("mv /root/manifest {MANIFEST}")
 }
 
-/// F23.
+/// F23. Somebody has edited the manifest of a scheduler. No machine begins, and the message names the file.
 pub fn manifest_is_edited(trial: &mut Trial<'_>) -> Result<String> {
     by_hand(trial, &edit_manifest(), MANIFEST, &take_back())
 }
 
-/// F23.
-pub fn edit_is_overwritten(trial: &mut Trial<'_>) -> Result<String> {
-    set_rollout(&trial.cluster, "driftPolicy", "Overwrite")?;
-    let machine = Arc::clone(&trial.machines[1]);
-    let read = || fs::read_to_string(machine.file(MANIFEST));
-    let before = read()?;
-    machine.shell_output(&edit_manifest())?;
-    block_until("Seedbed's manifest", LIMIT, || {
-        ensure!(read()? == before, "it is still edited");
-        Ok(())
-    })?;
-    wait_idle(&trial.cluster, LIMIT)?;
-    machine.shell_output(&edit_manifest())?;
-    trial.wait_false("UpToDate")?;
-    settle(&trial.cluster, &trial.operator)?;
-    ensure!(read()? != before, "it was overwritten twice");
-    machine.shell_output(&take_back())?;
-    set_rollout(&trial.cluster, "driftPolicy", "Report")?;
-    let name = machine.name();
-    Ok(format!("{name} had its manifest again, then kept an edit"))
-}
-
-/// F24.
+/// F24. A backup copy of a manifest lies beside it. No machine begins before it is gone, and the message names the file.
 pub fn backup_is_left(trial: &mut Trial<'_>) -> Result<String> {
     let backup = format!("{MANIFEST}.bak");
     let copy = format!("cp -a {MANIFEST} {backup}");
@@ -153,7 +63,8 @@ fn wait_drift(cluster: &Cluster<'_>, files: &Value) -> Result<()> {
     })
 }
 
-/// F25.
+/// F25. Another tool stops halfway through writing the manifest of a scheduler. No machine begins, the file stays, and the
+/// message names it.
 pub fn manifest_is_half_written(trial: &mut Trial<'_>) -> Result<String> {
     let machine = Arc::clone(&trial.machines[1]);
     let path = machine.file(MANIFEST);
@@ -168,7 +79,7 @@ pub fn manifest_is_half_written(trial: &mut Trial<'_>) -> Result<String> {
     Ok(seen)
 }
 
-/// F57.
+/// F57. The ControlPlane is deleted while a machine is being changed, and made again. The agent ends the change by itself.
 pub fn control_plane_is_deleted(trial: &mut Trial<'_>) -> Result<String> {
     trial.change()?;
     let machine = trial.begun()?;

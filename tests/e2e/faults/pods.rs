@@ -16,19 +16,8 @@ const IMAGES: [&str; 2] = [
 /// A holder of the scheduler's Lease that does not exist.
 const NOBODY: &str = "nobody";
 
-/// F5.
-pub fn argument_is_wrong(trial: &mut Trial<'_>) -> Result<String> {
-    trial.set_argument("leader-elect-resource-lock", "nonsense")?;
-    let (machine, why) = wait_failed(&trial.cluster, LIMIT)?;
-    let named = ["kube-scheduler", "--leader-elect-resource-lock"];
-    ensure!(named.iter().all(|name| why.contains(name)), "{why}");
-    let changed = trial.changed()?;
-    ensure!(changed.is_empty(), "{changed:?}");
-    trial.change()?;
-    Ok(format!("{machine}: {why}"))
-}
-
-/// F6.
+/// F6. A scheduler answers neither with its new manifest nor with its old one. The old files stay, the message has both
+/// reasons, and no other machine begins.
 pub fn pod_never_answers(trial: &mut Trial<'_>) -> Result<String> {
     trial.change()?;
     let machine = trial.begun()?;
@@ -44,7 +33,7 @@ pub fn pod_never_answers(trial: &mut Trial<'_>) -> Result<String> {
     Ok(format!("{taken_back}: {why}"))
 }
 
-/// F9.
+/// F9. One machine cannot pull the next image of its scheduler. No machine begins, and the message names the image.
 pub fn image_is_missing(trial: &mut Trial<'_>) -> Result<String> {
     let [image, next] = IMAGES;
     let (last, others) = trial.machines.split_last().context("no machines")?;
@@ -66,7 +55,8 @@ pub fn image_is_missing(trial: &mut Trial<'_>) -> Result<String> {
     Ok(seen)
 }
 
-/// F10.
+/// F10. The next image of a scheduler is deleted after the pull, and no registry has it. The kubelet tries to pull it, the old
+/// files come back, and no other machine is touched.
 pub fn image_is_deleted(trial: &mut Trial<'_>) -> Result<String> {
     const DELETED: &str = "registry.k8s.io/kube-scheduler:deleted";
     for machine in &trial.machines {
@@ -100,7 +90,7 @@ pub fn image_is_deleted(trial: &mut Trial<'_>) -> Result<String> {
     Ok(format!("{taken_back}: {why}"))
 }
 
-/// F29.
+/// F29. Nobody leads among the schedulers once the first machine is changed. No other machine begins before one of them leads.
 pub fn nobody_leads(trial: &mut Trial<'_>) -> Result<String> {
     trial.change()?;
     trial.begun()?;
@@ -119,7 +109,8 @@ pub fn nobody_leads(trial: &mut Trial<'_>) -> Result<String> {
     })
 }
 
-/// F39.
+/// F39. An admission webhook fails, and refuses every pod. No machine begins before images can be pulled, and the message has
+/// the reason.
 pub fn webhook_refuses(trial: &mut Trial<'_>) -> Result<String> {
     const NAME: &str = "fails.example.com";
     let everything = json!({

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use seedbed::machine::{AGENT_STATE_FOLDER, MachinePod};
+use seedbed::machine::MachinePod;
 use serde_json::{Value, json};
 use testbed::machine::Machine;
 use testbed::release::Replica;
@@ -15,6 +15,7 @@ use testbed::wait::block_until;
 
 use crate::cluster::{Cluster, soon};
 use crate::in_place;
+use crate::journal::{is_at_work, last_change};
 use crate::reprovision::{approve, edit, hash_to_approve, wait_idle};
 use crate::stage::MachineStage;
 
@@ -37,9 +38,7 @@ pub struct Trial<'a> {
 }
 
 impl<'a> Trial<'a> {
-    /// Brings it up on freshly imaged machines, where earlier faults have left nothing.
     pub fn found(stage: &'a MachineStage, name: &str) -> Result<Self> {
-        stage.clear()?;
         let operator = stage.operator(REPLICAS[0])?;
         let (cluster, machines) = in_place::begin(stage, name)?;
         // Machines may be off for a while, and must not be replaced.
@@ -186,20 +185,6 @@ impl<'a> Trial<'a> {
         })
     }
 
-    /// Waits until the message of a condition has all these texts, and returns it.
-    pub fn wait_condition(&self, condition: &str, texts: &[&str]) -> Result<String> {
-        block_until(&format!("{condition} to say {texts:?}"), LIMIT, || {
-            let status = self.cluster.status()?;
-            let all = status["conditions"].as_array().context("no conditions")?;
-            let found = all.iter().find(|found| found["type"] == condition);
-            let message = found.and_then(|found| found["message"].as_str());
-            let message = message.unwrap_or_default();
-            let has_all = texts.iter().all(|text| message.contains(text));
-            ensure!(has_all, "{condition} says {message:?}");
-            Ok(message.to_owned())
-        })
-    }
-
     /// Approves the plan as a person does, which also retries a failed change.
     pub fn approve(&self) -> Result<()> {
         approve(&self.cluster, &hash_to_approve(&self.cluster)?)
@@ -234,17 +219,4 @@ impl<'a> Trial<'a> {
         ensure!(now == *before, "before: {before:?}, now: {now:?}");
         Ok(())
     }
-}
-
-/// The last change with a restart, from the journal of a machine's agent.
-pub fn last_change(machine: &Machine) -> Result<Value> {
-    let notes = machine.file(&format!("{AGENT_STATE_FOLDER}/journal.json"));
-    let mut notes: Value = serde_json::from_slice(&fs::read(notes)?)?;
-    Ok(notes["restart"].take())
-}
-
-/// Whether such a change has steps that its agent has not noted as done.
-pub fn is_at_work(change: &Value) -> bool {
-    let steps = change["steps"].as_array();
-    steps.is_some_and(|steps| !steps.is_empty())
 }

@@ -10,6 +10,7 @@ use testbed::clients::{Changes, EVERY_KIND, SOME, Work};
 use testbed::stage::condition_of;
 use testbed::wait::{Hopeless, block_until};
 
+use crate::kubelet::CALL;
 use crate::site::{CONTROL_PLANE, KUBECONFIG, POOL, Site};
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::status_rules;
@@ -19,8 +20,6 @@ use crate::workloads::{Running, is_healthy, members, without_failed_calls};
 const MOTD: &str = "/etc/motd.d/welcome";
 /// Settings that containerd's unit reads.
 const DROP_IN: &str = "/etc/systemd/system/containerd.service.d/50-user.conf";
-/// With this file, an agent tells systemd to restart the kubelet. It is gone afterwards.
-const CALL: &str = "/var/lib/seedbed/agent/kubelet";
 
 /// Checks that neither the application nor clients of the API notice a change, and that etcd keeps its members.
 fn unnoticed(
@@ -138,7 +137,7 @@ pub fn files_and_kubelets(site: &Site) -> Result<()> {
     site.run("kubectl wait nodes --all --for jsonpath={.status.capacity.pods}=99 --timeout 2m")?;
     let served = site.get(POOL)?["status"]["machines"][0].take();
     ensure!(
-        crate::agent::servers(&served).contains(&"kubelet"),
+        crate::cluster::servers(&served).contains(&"kubelet"),
         "{served}"
     );
     let restarted = ["containerd", "kubelet"].map(|name| Running::of_each(name, 1..=4));
@@ -183,6 +182,7 @@ fn is_taken_back(
     })
 }
 
+/// F5.
 pub fn wrong_argument(site: &Site) -> Result<()> {
     let mut spec = with_argument(site, "max-requests-inflight", "-1")?;
     // With this probe, the agent gives up after two minutes instead of four.
@@ -193,7 +193,7 @@ pub fn wrong_argument(site: &Site) -> Result<()> {
     is_taken_back(site, &spec, &[CONTROL_PLANE], words[0], &words)
 }
 
-/// Only a kubelet on its machine can tell that this cgroup does not exist. It ends at once, so nobody waits for an answer.
+/// F7. Only a kubelet on its machine can tell that this cgroup does not exist. It ends at once, so nobody waits for an answer.
 pub fn wrong_kubelet_setting(site: &Site) -> Result<()> {
     let spec = json!({"kubelet": {"config": {"cgroupRoot": "/missing"}}});
     let words = [

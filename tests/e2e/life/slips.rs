@@ -89,7 +89,9 @@ pub fn kubectl_and_up(site: &Site) -> Result<()> {
         site.write_manifest("other.yaml", &[("ControlPlane", &other)])?;
         let said = site.fails("seedbed up -f - <other.yaml")?;
         ensure!(
-            said.contains("podCIDRs") && site.run(&limits)?.is_empty(),
+            said.contains("podCIDRs")
+                && said.contains("nothing was changed")
+                && site.run(&limits)?.is_empty(),
             "{said}"
         );
 

@@ -8,7 +8,8 @@ use testbed::clients::{Changes, SOME};
 use testbed::firewall;
 use testbed::wait::{Hopeless, block_until};
 
-use super::stolen::{are_encrypted, is_locked_out};
+use super::stolen::{are_encrypted, is_locked_out, use_token};
+use crate::journal::{is_at_work, last_change};
 use crate::site::{CONTROL_PLANE, POOL, Site, UP};
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads::without_failed_calls;
@@ -105,7 +106,14 @@ fn a_server_lacks_the_new_keys(site: &Site) -> Result<()> {
         Ok(lacking[0])
     })?;
     firewall::filter(last.namespace(), ["in tcp dport 10270 drop"])?;
-    awaits(site, "Trusting", &format!("{} (2 of 3", last.name()))?;
+    block_until("the other servers to finish their restarts", LIMIT, || {
+        for server in &site.servers.servers[..3] {
+            ensure!(!is_at_work(&last_change(server)?), "{}", server.name());
+        }
+        Ok(())
+    })?;
+    site.awaits("{.status.readyMachines}", "3/3")?;
+    awaits(site, "Trusting", last.name())?;
     let at = |number: usize| format!("kubectl -s https://10.0.0.1{number}:6443");
     for number in 1..=3 {
         site.run(&format!(
@@ -142,12 +150,6 @@ fn make_legacy_token(site: &Site) -> Result<String> {
     block_until("its token", MACHINES_LIMIT, || {
         site.run("kubectl get secret legacy -o jsonpath={.data.token} | base64 -d | grep .")
     })
-}
-
-fn use_token(token: &str) -> String {
-    format!(
-        "kubectl --kubeconfig /dev/null -s https://10.0.0.10:6443 --insecure-skip-tls-verify --token {token} auth whoami"
-    )
 }
 
 /// F45: old credentials work until a person has agreed, and the question names the Secret of a token that will end.

@@ -34,13 +34,26 @@ fn opened(site: &Site) -> Result<[bool; 6]> {
     let told = site
         .run("kubectl -n kube-system get configmap extension-apiserver-authentication -o yaml")?;
     Ok([
-        site.run("kubectl --kubeconfig stolen/kubeconfig get nodes").is_ok(),
-        site.run("kubectl --kubeconfig /dev/null -s https://10.0.0.11:6443 --insecure-skip-tls-verify --token $(cat stolen/token) auth whoami").is_ok(),
-        on_server(&format!("{} https://10.0.0.11:2379/version", client("apiserver-etcd-client"))),
-        on_server(&format!("{} -H 'X-Remote-User: thief' https://10.0.0.11:6443/api", client("front-proxy-client"))),
+        site.run("kubectl --kubeconfig stolen/kubeconfig get nodes")
+            .is_ok(),
+        site.run(&use_token("$(cat stolen/token)")).is_ok(),
+        on_server(&format!(
+            "{} https://10.0.0.11:2379/version",
+            client("apiserver-etcd-client")
+        )),
+        on_server(&format!(
+            "{} -H 'X-Remote-User: thief' https://10.0.0.11:6443/api",
+            client("front-proxy-client")
+        )),
         told.contains(old.trim()),
         on_server("grep -F \"$(tail -n 3 agent.crt | head -n 1)\" /etc/seedbed/agent/ca.crt"),
     ])
+}
+
+pub fn use_token(token: &str) -> String {
+    format!(
+        "kubectl --kubeconfig /dev/null -s https://10.0.0.11:6443 --insecure-skip-tls-verify --token {token} auth whoami"
+    )
 }
 
 /// Clients that have read the first CA once still accept the API servers, with Go and with OpenSSL.

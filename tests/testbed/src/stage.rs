@@ -363,11 +363,18 @@ pub fn condition_of<'a>(object: &'a Value, condition: &str) -> Option<&'a str> {
     conditions.iter().find(|found| found["type"] == condition)?["status"].as_str()
 }
 
-/// Checks that every machine of a ControlPlane or an EtcdCluster is up to date with its current spec. The error says what the
-/// rollout waits for.
+/// Checks that every machine of an object is up to date with its current spec. The error says what the rollout waits for.
 pub fn check_up_to_date(object: &Value) -> Result<()> {
     let rollout = &object["status"]["rollout"];
-    let is_current = rollout["settledGeneration"] == object["metadata"]["generation"];
+    let generation = &object["metadata"]["generation"];
+    // A NodePool has no settled generation.
+    let is_current = match object["kind"] == "NodePool" {
+        true => {
+            object["status"]["observedGeneration"] == *generation
+                && condition_of(object, "UpToDate") == Some("True")
+        }
+        false => rollout["settledGeneration"] == *generation,
+    };
     let said = |field: &str| rollout[field].as_str().unwrap_or_default();
     ensure!(
         rollout["phase"] == "Idle" && is_current,

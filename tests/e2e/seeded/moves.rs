@@ -4,28 +4,25 @@ use anyhow::{Result, ensure};
 use testbed::progress;
 use testbed::stage::{NAMESPACE, program};
 
-use crate::deletion::keys;
-use crate::renewal::{bring_up_with, containers, kubelets};
-use crate::stage::{self, MACHINES_LIMIT, MachineStage};
+use super::NAME;
+use super::deletion::keys;
+use crate::cluster::Cluster;
+use crate::renewal::{containers, kubelets};
+use crate::stage::MACHINES_LIMIT;
 
-#[test]
-fn a_lost_seed_comes_back_from_a_directory_and_nothing_restarts() {
-    stage::run(lost_seed);
-}
-
-fn lost_seed(stage: &MachineStage) -> Result<()> {
+pub fn lost_seed(cluster: &Cluster) -> Result<()> {
+    let (stage, machines) = (cluster.stage, cluster.serving()?);
     let old = stage.operator("seedbed-0")?;
-    let (cluster, machines) = bring_up_with(stage, "moved", |_| ())?;
     let state = || {
-        let running = (containers(&cluster)?, kubelets(&machines)?);
-        anyhow::Ok((running, cluster.member_ids()?, keys(&cluster)?))
+        let running = (containers(cluster)?, kubelets(&machines)?);
+        anyhow::Ok((running, cluster.member_ids()?, keys(cluster)?))
     };
     let before = state()?;
     let home = tempfile::tempdir()?;
     let seedbed_move = |arguments: &[&str]| {
         let mut command = testbed::netns::command(stage.access().netns(), &program()?);
         command
-            .args(["move", "moved", "-n", NAMESPACE])
+            .args(["move", NAME, "-n", NAMESPACE])
             .args(arguments)
             .current_dir(home.path())
             .env("XDG_CONFIG_HOME", home.path())
@@ -36,16 +33,16 @@ fn lost_seed(stage: &MachineStage) -> Result<()> {
 
     old.process().stop()?;
     let delete = |what: &[&str]| stage.kubectl(&[&["-n", NAMESPACE, "delete"], what].concat());
-    delete(&["controlplane", "moved", "--cascade=foreground"])?;
+    delete(&["controlplane", NAME, "--cascade=foreground"])?;
     delete(&["secrets", "--selector=seedbed.dev/content=kept"])?;
-    let _new = stage.operator("seedbed-1")?;
+    let new = stage.operator("seedbed-1")?;
     seedbed_move(&["--from-directory", "saved", "--source-is-off"])?;
 
     cluster.wait_ready()?;
     for condition in ["AgentsConnected", "UpToDate"] {
-        stage.wait_for_condition("moved", condition, MACHINES_LIMIT)?;
+        stage.wait_for_condition(NAME, condition, MACHINES_LIMIT)?;
     }
     // Not printed, because it has keys.
     ensure!(state()? == before, "something has restarted, or is new");
-    Ok(())
+    new.process().stop()
 }

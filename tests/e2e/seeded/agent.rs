@@ -23,11 +23,13 @@ use testbed::netns;
 use testbed::stage::NAMESPACE;
 use testbed::wait::block_until;
 
+use super::NAME;
 use crate::agent_files::reported;
-use crate::stage::{self, MACHINES_LIMIT, MachineStage, tell};
+use crate::cluster::{Cluster, servers};
+use crate::reprovision::wait_idle;
+use crate::stage::{MACHINES_LIMIT, MachineStage, tell};
 use crate::user_data::{self, CloudConfig};
 
-const NAME: &str = "agents";
 const HOUR: Duration = Duration::from_secs(3600);
 /// Limit for an agent's anonymous memory, in KiB. Pages of its program do not count: they are shared, and larger in a debug
 /// build.
@@ -41,26 +43,23 @@ const SERVERS: [&str; 5] = [
     "seedbed-agent",
 ];
 
-#[test]
-fn an_agent_tells_the_files_of_its_machine() {
-    stage::run(founded);
-}
-
-fn founded(stage: &MachineStage) -> Result<()> {
+/// This step needs an empty seed.
+pub fn first_report(cluster: &Cluster) -> Result<()> {
+    let stage = cluster.stage;
     let operator = stage.operator("seedbed-0")?;
-    let cluster = stage.apply_with(NAME, |object| {
-        let spec = &mut object["spec"];
-        spec["agent"] = agent::enabled();
-        spec["replicas"] = json!(1);
-        spec["machines"].as_array_mut().expect("a list").truncate(1);
+    stage.apply_with(NAME, |object| {
+        object["spec"]["agent"] = agent::enabled();
+        object["spec"]["rollout"] = json!({"strategy": "InPlace"});
     })?;
     let machines = cluster.machines()?;
-    let machine = machines.first().context("no machine")?;
+    let machine = &machines[0];
     let booted_from = user_data::parse(&stage.user_data(NAME, machine.name())?);
-    machine.boot()?;
+    machines.iter().try_for_each(|it| it.boot())?;
     // The agent's image is not available yet, which does not keep the control plane from becoming Ready.
     cluster.wait_ready()?;
-    bring_image(&stage.state, machine)?;
+    machines
+        .iter()
+        .try_for_each(|it| bring_image(&stage.state, it))?;
 
     let hand = Hand::new(stage)?;
     let report = block_until("the agent", MACHINES_LIMIT, || hand.report(machine))?;
@@ -70,6 +69,11 @@ fn founded(stage: &MachineStage) -> Result<()> {
     wait_status(stage, &json!(edited))?;
     check_opens_no_seed(stage, machine, &report)?;
     check_memory(machine)?;
+    let [backup, manifest] = edited;
+    machine.shell_output(&format!("rm {backup} && sed -i '$d' {manifest}"))?;
+    wait_status(stage, &Value::Null)?;
+    stage.wait_for_condition(NAME, "AgentsConnected", MACHINES_LIMIT)?;
+    wait_idle(cluster, MACHINES_LIMIT)?;
     operator.process().stop()
 }
 
@@ -123,13 +127,6 @@ fn check_files(report: &MachineReport, booted_from: &CloudConfig) -> Result<()> 
     let seen = written.len();
     ensure!(seen > 30, "only {seen} files were compared");
     Ok(())
-}
-
-/// Names of the servers whose certificates a machine's row in the status lists.
-pub(super) fn servers(row: &Value) -> Vec<&str> {
-    let served = row["servedCertificates"].as_array().into_iter().flatten();
-    let names = served.filter_map(|certificate| certificate["name"].as_str());
-    names.collect()
 }
 
 /// Waits until the status shows the machine as up to date, apart from these edited files.

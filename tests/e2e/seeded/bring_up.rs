@@ -1,8 +1,7 @@
-//! Three machines that boot at the same time become a control plane. The operator leaves it alone once it is complete, and the
+//! Three machines become a control plane. The operator leaves it alone once it is complete, and the
 //! machines keep running when the ControlPlane is deleted.
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use seedbed::crd::ControlPlane;
@@ -11,64 +10,84 @@ use testbed::machine::Machine;
 use testbed::stage::condition_of;
 use testbed::wait::block_until;
 
+use super::{NAME, deletion};
 use crate::cluster::{Cluster, soon};
 use crate::kstatus::{Verdict, verdict};
-use crate::stage::{self, MACHINES_LIMIT, MachineStage, tell};
+use crate::stage::{MACHINES_LIMIT, MachineStage, tell, version};
 use crate::watch::Watch;
-use crate::{converged, deletion, etcd, pods, worker};
+use crate::{converged, etcd, pods, worker};
 
-const NAME: &str = "bring-up";
-
-#[test]
-fn three_machines_that_boot_together_become_a_control_plane() {
-    stage::run(bring_up);
-}
-
-fn bring_up(stage: &MachineStage) -> Result<()> {
-    let before = deletion::objects(stage)?;
+/// The cluster is founded before a machine boots, so they may come in any order, and late. This step needs an empty seed.
+pub fn late_boot(cluster: &Cluster) -> Result<()> {
+    let stage = cluster.stage;
     let watch = Watch::begin::<ControlPlane>(stage)?;
     let operator = stage.operator("seedbed-0")?;
-    let cluster = stage.apply(NAME)?;
-    let machines = cluster.machines()?;
+    let machines = stage.apply(NAME)?.machines()?;
     let booted_from = machines
         .iter()
         .map(|machine| stage.user_data(NAME, machine.name()))
         .collect::<Result<Vec<_>>>()?;
-    let power_on = Instant::now();
-    for machine in &machines {
-        machine.boot()?;
-    }
+    machines[2].boot()?;
+    block_until("a member without a quorum", MACHINES_LIMIT, || {
+        machines[2].exec(&["pgrep", "--exact", "etcd"])
+    })?;
+    machines[0].boot()?;
+    stage.wait_for_condition(NAME, "Available", MACHINES_LIMIT)?;
+    let listed = etcd::listed(&machines[0])?;
+    ensure!(listed.len() == 3, "a member was removed: {listed:?}");
+    machines[1].boot()?;
     cluster.wait_ready()?;
-    let ready = power_on.elapsed().as_secs_f64();
 
     // At once, without waiting: Ready means all of this.
-    check_what_ready_means(&cluster, &machines)?;
-    tell(NAME, &format!("Ready {ready:.1} s after power-on"));
+    check_what_ready_means(cluster, &machines)?;
     check_never_ready_early(&watch)?;
 
-    let worker = worker::boot(stage)?;
-    soon(|| etcd::check_three_voters(&cluster, &machines).map(drop))?;
-    check_nodes_become_ready(&cluster, &machines)?;
-    pods::wait_addons(&cluster)?;
-    pods::check_service_by_name(&cluster, &machines)?;
-    tell(NAME, "nodes, addons and pods work");
-    worker::join(&cluster, &worker)?;
-    tell(NAME, "a worker has joined by kubeadm");
-    worker.power_off()?;
-    // Its Node would turn NotReady and change the status later, when the test expects no write.
-    cluster.kubectl_at(&machines[0], &["delete", "node", worker.name()])?;
-    for machine in &machines {
-        machine.wait_booted(MACHINES_LIMIT)?;
-    }
+    soon(|| etcd::check_three_voters(cluster, &machines))?;
+    let now = etcd::listed(&machines[0])?;
+    ensure!(now == listed, "members were {listed:?} and are {now:?}");
+    check_nodes_become_ready(cluster, &machines)?;
+    converged::settle(cluster, &operator)?;
+    converged::check_secrets_say_existing(cluster, &machines, &booted_from)?;
+    let writes = cluster.seed_writes()?;
+    ensure!(
+        !writes.iter().any(|write| write.verb.starts_with("delete")),
+        "{writes:#?}"
+    );
+    // Releases the Lease. The next step would wait 15 s until it expires.
+    operator.process().stop()
+}
 
-    check_taints_return(&cluster, &machines)?;
-    wait_system_pods(&cluster, &machines[0])?;
-    converged::settle(&cluster, &operator)?;
-    converged::check_secrets_say_existing(&cluster, &machines, &booted_from)?;
-    let operator = converged::check_no_writes(&cluster, &machines, operator)?;
-    check_nothing_was_refused(stage)?;
-    deletion::check(&cluster, &machines, &before)?;
-    // Releases the Lease. The next test would wait 15 s until it expires.
+/// What guides to kubeadm do next: run a pod, join a worker, and remove the taints.
+pub fn pods_and_kubeadm(cluster: &Cluster) -> Result<()> {
+    let (operator, machines) = (cluster.stage.operator("seedbed-0")?, cluster.serving()?);
+    let worker = worker::boot(cluster.stage)?;
+    pods::wait_addons(cluster)?;
+    pods::check_service_by_name(cluster, &machines)?;
+    worker::join(cluster, &worker)?;
+    worker.power_off()?;
+    cluster.kubectl(&["delete", "node", worker.name()])?;
+    let tokens = "--field-selector=type=bootstrap.kubernetes.io/token";
+    cluster.kubectl(&["-n", "kube-system", "delete", "secrets", tokens])?;
+    check_taints_return(cluster, &machines)?;
+    operator.process().stop()
+}
+
+pub fn at_rest(cluster: &Cluster) -> Result<()> {
+    let (operator, machines) = (cluster.stage.operator("seedbed-0")?, cluster.serving()?);
+    wait_system_pods(cluster, &machines[0])?;
+    converged::settle(cluster, &operator)?;
+    let operator = converged::check_no_writes(cluster, &machines, operator)?;
+    check_nothing_was_refused(cluster.stage)?;
+    operator.process().stop()
+}
+
+pub fn deleted(cluster: &Cluster) -> Result<()> {
+    let (operator, machines) = (cluster.stage.operator("seedbed-0")?, cluster.serving()?);
+    wait_system_pods(cluster, &machines[0])?;
+    converged::settle(cluster, &operator)?;
+    let mut others = deletion::objects(cluster.stage)?;
+    others.retain(|name| !name.contains(NAME));
+    deletion::check(cluster, &machines, &others)?;
     operator.process().stop()
 }
 
@@ -201,7 +220,7 @@ fn check_nodes_become_ready(cluster: &Cluster<'_>, machines: &[Arc<Machine>]) ->
         let rows = status["machines"].as_array().context("no rows")?;
         ensure!(rows.len() == 3 && rows.iter().all(row), "{status:#}");
         ensure!(status["readyReplicas"] == 3, "{status:#}");
-        ensure!(status["version"] == "v1.37.1", "{status:#}");
+        ensure!(status["version"] == version()?, "{status:#}");
         ensure!(status["etcdMembers"] == "3/3", "{status:#}");
         Ok(())
     })

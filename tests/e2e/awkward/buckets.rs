@@ -11,48 +11,44 @@ use testbed::s3::{self, S3};
 use testbed::servers::Servers;
 use testbed::wait::block_until;
 
-use crate::site::{Site, UP, on_servers};
+use crate::site::{Site, UP};
 use crate::stage::MACHINES_LIMIT;
 
-#[test]
-fn backups_get_through_a_proxy_to_a_locked_bucket_and_to_a_service() -> Result<()> {
-    build::ensure(Component::S3).unwrap();
-    on_servers(1, "", |site| {
-        let Servers { jump, servers, .. } = &site.servers;
-        let start = |at: &str| S3::start(site.state, Some(jump.namespace()), at.parse()?);
-        let (outside, inside) = (start("198.18.0.3:9000")?, start("10.0.0.3:9001")?);
-        Servers::install_packages(jump, "tinyproxy")?;
-        jump.shell_output(
-            "echo 'Allow 10.0.0.0/24' >>/etc/tinyproxy/tinyproxy.conf && systemctl restart tinyproxy",
-        )?;
-        servers[0].shell_output("ip route add unreachable 198.18.0.3")?;
-        give_older_etcd(site)?;
-        site.run("seedbed init ubuntu@10.0.0.11 --proxy 10.0.0.3:8888 >first.yaml && fit-to-testbed first.yaml")?;
+pub fn locked_bucket_and_service(site: &Site) -> Result<()> {
+    let Servers { jump, servers, .. } = &site.servers;
+    let start = |at: &str| S3::start(site.state, Some(jump.namespace()), at.parse()?);
+    let (outside, inside) = (start("198.18.0.3:9000")?, start("10.0.0.3:9001")?);
+    Servers::install_packages(jump, "tinyproxy")?;
+    jump.shell_output(
+        "echo 'Allow 10.0.0.0/24' >>/etc/tinyproxy/tinyproxy.conf && systemctl restart tinyproxy",
+    )?;
+    servers[0].shell_output("ip route add unreachable 198.18.0.3")?;
+    give_older_etcd(site)?;
+    site.run("seedbed init ubuntu@10.0.0.11 --proxy 10.0.0.3:8888 >first.yaml && fit-to-testbed first.yaml")?;
 
-        let mut locked = outside.spec();
-        (locked["bucket"], locked["checksum"]) = ("locked".into(), true.into());
-        let s3 = make_locked_bucket(site, &outside)?;
-        backs_up(site, &outside, &locked)?;
-        let newest = site.run("kubectl create configmap saved >/dev/null && seedbed backup now 2>/dev/null | cut -d' ' -f2")?;
-        let file = format!("{s3}/clusters/prod/{newest}/capsule.age");
-        let said = site.fails(&format!(
-            r"{file}?versionId=$({file} --head | sed -n 's/^x-amz-version-id: //p' | tr -d '\r') -X DELETE"
-        ))?;
-        ensure!(said.contains("protected by object lock"), "{said}");
-        site.run("kubectl delete configmap saved && seedbed restore -f cluster.yaml --backup latest --yes && kubectl get configmap saved")?;
+    let mut locked = outside.spec();
+    (locked["bucket"], locked["checksum"]) = ("locked".into(), true.into());
+    let s3 = make_locked_bucket(site, &outside)?;
+    backs_up(site, &outside, &locked)?;
+    let newest = site.run("kubectl create configmap saved >/dev/null && seedbed backup now 2>/dev/null | cut -d' ' -f2")?;
+    let file = format!("{s3}/clusters/prod/{newest}/capsule.age");
+    let said = site.fails(&format!(
+        r"{file}?versionId=$({file} --head | sed -n 's/^x-amz-version-id: //p' | tr -d '\r') -X DELETE"
+    ))?;
+    ensure!(said.contains("protected by object lock"), "{said}");
+    site.run("kubectl delete configmap saved && seedbed restore -f cluster.yaml --backup latest --yes && kubectl get configmap saved")?;
 
-        let port = json!([{"name": "https", "port": 9001}]);
-        let service = json!({"apiVersion": "v1", "kind": "List", "items": [
-            {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "s3"}, "spec": {"ports": port}},
-            {"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4", "ports": port,
-                "metadata": {"name": "s3", "labels": {"kubernetes.io/service-name": "s3"}}, "endpoints": [{"addresses": ["10.0.0.3"]}]}]});
-        site.run(&format!("kubectl apply -f - <<<'{service}'"))?;
-        let mut by_name = inside.spec();
-        by_name["endpoint"] = format!("https://{}:9001", s3::SERVICE).into();
-        backs_up(site, &inside, &by_name)?;
-        ensure!(inside.folder.join("clusters/prod").exists());
-        Ok(())
-    })
+    let port = json!([{"name": "https", "port": 9001}]);
+    let service = json!({"apiVersion": "v1", "kind": "List", "items": [
+        {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "s3"}, "spec": {"ports": port}},
+        {"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4", "ports": port,
+            "metadata": {"name": "s3", "labels": {"kubernetes.io/service-name": "s3"}}, "endpoints": [{"addresses": ["10.0.0.3"]}]}]});
+    site.run(&format!("kubectl apply -f - <<<'{service}'"))?;
+    let mut by_name = inside.spec();
+    by_name["endpoint"] = format!("https://{}:9001", s3::SERVICE).into();
+    backs_up(site, &inside, &by_name)?;
+    ensure!(inside.folder.join("clusters/prod").exists());
+    Ok(())
 }
 
 /// The images of etcd for Kubernetes 1.34.0 and 1.34.2.

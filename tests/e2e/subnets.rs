@@ -1,0 +1,95 @@
+//! A cluster without a shared address. Server N is 10.0.N.10, alone in its subnet.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use testbed::machine::Machine;
+use testbed::servers::Servers;
+use testbed::wait::block_until;
+
+use crate::endpoints::{PUBLISHED, worker_reaches_the_api};
+use crate::site::{Site, Steps, UP, on_servers};
+use crate::stage::{MACHINES_LIMIT, tell};
+use crate::workloads::{is_healthy, start_application};
+use crate::{journey, life};
+
+const STEPS: Steps = steps![
+    self::dead_endpoint,
+    life::power_cut,
+    // It leaves the first three servers off.
+    self::replaced_servers,
+];
+
+#[test]
+fn journey() {
+    journey::run(&[(STEPS, |steps| {
+        on_servers(7, "", |site| {
+            route(&site.servers)?;
+            site.run(&format!(
+                "seedbed init ubuntu@10.0.{{1,2,3}}.10 --worker ubuntu@10.0.4.10 >cluster.yaml && fit-to-testbed cluster.yaml && {UP}"
+            ))?;
+            start_application(site)?;
+            steps.run(|step| step(site).and_then(|()| is_healthy(site)))
+        })
+    })]);
+}
+
+/// Gives each server a subnet of its own at every boot, with the jump host as the router.
+fn route(site: &Servers) -> Result<()> {
+    site.jump.shell_output(
+        "sysctl -qw net.ipv4.ip_forward=1 net.ipv4.conf.all.send_redirects=0 net.ipv4.conf.eth0.send_redirects=0",
+    )?;
+    site.laptop.shell_output("ip route add 10.0.0.0/16 via 10.0.0.3 && printf 'Host 10.0.*\\n  ProxyJump ubuntu@198.18.0.3\\n' >>/root/.ssh/config")?;
+    for (number, server) in (1..).zip(&site.servers) {
+        site.jump
+            .shell_output(&format!("ip address add 10.0.{number}.1/24 dev eth0"))?;
+        server.shell_output(&format!(
+            "ip address flush dev eth0 && ip address add 10.0.{number}.10/24 dev eth0 && ip route replace default via 10.0.{number}.1"
+        ))?;
+    }
+    Ok(())
+}
+
+/// The server in the user's kubeconfig falls silent. The worker's forwarder leaves it, and all other Nodes stay Ready.
+fn dead_endpoint(site: &Site) -> Result<()> {
+    let ready = |nodes: &str, field: &str| {
+        site.run(&format!(
+            r#"kubectl --context prod-server-2 get nodes {nodes} -o 'jsonpath={{..conditions[?(@.type=="Ready")].{field}}}'"#
+        ))
+    };
+    let changes = || ready("server-{2,3,4}", "lastTransitionTime");
+    let (server, before) = (site.server(1), changes()?);
+    ensure!(before.split(' ').count() == 3, "{before}");
+    let began = Instant::now();
+    server.unplug().and_then(|()| server.power_off())?;
+    block_until("the forwarder to leave it", Duration::from_secs(60), || {
+        site.server(4)
+            .shell_output("! ss -Htn state established dst 10.0.1.10:6443 | grep .")
+    })?;
+    tell(
+        "subnets",
+        &format!("the worker has left it after {:.1?}", began.elapsed()),
+    );
+    block_until("its Node to be lost", MACHINES_LIMIT, || {
+        let status = ready("server-1", "status")?;
+        ensure!(status == "Unknown", "{status}");
+        Ok(())
+    })?;
+    ensure!(changes()? == before, "another Node was not Ready");
+    site.finds("MachineDown", Some(server))?;
+    server.boot()
+}
+
+/// One edit replaces all three servers, and the endpoint with them.
+fn replaced_servers(site: &Site) -> Result<()> {
+    let replace = r"s/10\.0\.1\.10/10.0.5.10/; s/10\.0\.2\.10/10.0.6.10/; s/10\.0\.3\.10/10.0.7.10/; s/server-1$/server-5/; s/server-2$/server-6/; s/server-3$/server-7/";
+    tell(
+        "subnets",
+        &site.run(&format!("sed -i '{replace}' cluster.yaml && time {UP}"))?,
+    );
+    site.servers.servers[..3]
+        .iter()
+        .try_for_each(Machine::power_off)?;
+    site.awaits(PUBLISHED, "10.0.5.10 true")?;
+    worker_reaches_the_api(site)
+}
