@@ -80,7 +80,7 @@ impl Site<'_> {
         Ok(said)
     }
 
-    /// Checks that a command fails, and names each of these fields, machines or files.
+    /// Checks that a command fails, and names each of these causes.
     pub fn refuses(&self, line: &str, names: &[&str]) -> Result<()> {
         let said = self.fails(line)?;
         let has_all = names.iter().all(|name| said.contains(name));

@@ -30,20 +30,20 @@ pub fn refusals(site: &Site) -> Result<()> {
     }
     ensure!(!manifest.contains("disabled"), "it leaves an addon out");
 
-    site.fails("seedbed adopt -f cluster.yaml </dev/null")?;
+    site.refuses("seedbed adopt -f cluster.yaml </dev/null", &["--yes"])?;
     let edited = |edit: &str| format!("sed '{edit}' cluster.yaml | seedbed adopt -f - --yes");
     site.refuses(&edited("s/300Mi/400Mi/"), &["resources/requests/memory"])?;
     site.refuses(
         &edited(r"s/^  - name: server-2$/&\n    taints: []/"),
-        &["server-2", "taints"],
+        &["server-2: its Node has other taints"],
     )?;
     site.refuses(
         &edited("s/ubuntu@10.0.0.14/nobody@10.0.0.14/"),
-        &["server-4", "ssh nobody@10.0.0.14"],
+        &["server-4: `ssh nobody@10.0.0.14` failed"],
     )?;
     let (server, key) = (site.server(2), "/etc/kubernetes/pki/etcd/ca.key");
     server.shell_output(&format!("mv {key} /root/key"))?;
-    site.refuses(ADOPT, &["server-2", key])?;
+    site.refuses(ADOPT, &[&format!("server-2: has no {key}")])?;
     server.shell_output(&format!("mv /root/key {key}"))?;
     ensure!(Snapshot::of(site)? == before, "something has changed");
     Ok(())

@@ -41,7 +41,10 @@ pub fn expired_certificates(site: &Site) -> Result<()> {
         .try_for_each(|server| server.wait_booted(MACHINES_LIMIT))?;
 
     with_only_ssh(site, || {
-        site.refuses(&status, &["server-1, server-2, server-3, server-4"])?;
+        site.refuses(
+            &status,
+            &["certificates have expired on server-1, server-2, server-3, server-4"],
+        )?;
         let findings = site.json(&format!("{status} -o json"))?["findings"].take();
         ensure!(findings[0]["reason"] == "Expired", "{findings}");
         interrupted(site, &format!("{restore} --yes"), |_| Ok(()))

@@ -23,7 +23,7 @@ pub fn firewalls_and_a_proxy(site: &Site) -> Result<()> {
     let servers = &site.servers.servers;
     site.refuses(
         &format!("seedbed {INIT}"),
-        &["10.0.0.14: ", "sudo: a password is required"],
+        &["10.0.0.14: cannot become root: sudo: a password is required"],
     )?;
     site.run(&format!(
         "{} >cluster.yaml && fit-to-testbed cluster.yaml",
@@ -114,10 +114,7 @@ pub fn port_in_use(site: &Site) -> Result<()> {
     )?;
     site.refuses(
         check,
-        &[
-            "server-2: [network] server-1, server-3 ",
-            " 2380, 8472/udp;",
-        ],
+        &["server-2: [network] server-1, server-3 cannot reach it at port 2380, 8472/udp;"],
     )?;
     used.shell_output("systemctl stop busy && nft delete table inet wall")
         .map(drop)

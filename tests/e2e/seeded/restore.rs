@@ -46,7 +46,8 @@ pub fn lost_quorum(cluster: &Cluster) -> Result<()> {
         "{command}"
     );
     alerts::wait_for(&prometheus, cluster, "SeedbedEtcdQuorumLost")?;
-    ensure!(restore(cluster, &[]).is_err(), "nobody has approved");
+    let unapproved = restore(cluster, &[]).err().context("nobody has approved")?;
+    ensure!(unapproved.to_string().contains("--yes"), "{unapproved:#}");
     ensure!(set_aside(survivor)? == 0 && cluster.etcd_status()?["clusterID"] == old);
 
     let began = Instant::now();
