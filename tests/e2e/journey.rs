@@ -57,9 +57,12 @@ pub fn run<F>(legs: &[Leg<'_, F>]) {
             failed: Vec::new(),
         };
         while !remaining.steps.is_empty() {
-            let before = remaining.steps.len();
+            let (before, failures) = (remaining.steps.len(), remaining.failed.len());
             if let Err(error) = on_new_cluster(&mut remaining) {
                 say(&format!("{error:#}"));
+                if remaining.failed.len() == failures {
+                    failed.push("setting up or ending a cluster");
+                }
             }
             // There is no cluster on which they could begin.
             if remaining.steps.len() == before {
