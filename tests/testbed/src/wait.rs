@@ -20,8 +20,10 @@ const PROGRAM_POLL: Duration = Duration::from_millis(200);
 /// A pause is this many times longer than the look before it, and once more for each second of the wait: looks take CPU
 /// from what is waited for.
 const REST: f64 = 3.0;
-/// Longest pause between two looks.
+/// Longest pause after a quick look.
 const LONGEST_POLL: Duration = Duration::from_secs(1);
+/// The same after a slow one, which means that the CPUs are busy.
+const LONGEST_REST: Duration = Duration::from_secs(5);
 /// Interval between messages about a wait.
 const TELL: Duration = Duration::from_secs(30);
 
@@ -112,8 +114,11 @@ impl<'a> Wait<'a> {
     /// The pause after a look that began at this time.
     fn pause(&self, shortest: Duration, looked: Instant) -> Duration {
         let times = REST + self.began.elapsed().as_secs_f64();
-        let rest = looked.elapsed().mul_f64(times);
-        rest.clamp(shortest, LONGEST_POLL)
+        let look = looked.elapsed();
+        // Benchmarks time their waits, so no pause may be a large part of one.
+        let longest = look.mul_f64(2.0 * REST).min(self.began.elapsed() / 15);
+        look.mul_f64(times)
+            .clamp(shortest, longest.clamp(LONGEST_POLL, LONGEST_REST))
     }
 
     /// An error if the wait is over. Otherwise, now and then prints what was seen.

@@ -167,7 +167,8 @@ fn config_json(image: &Image, diff_ids: &[&String]) -> String {
         "os": "linux",
         "created": epoch,
         "config": {
-            "Env": ["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"],
+            // Go has the same settings as in the services of a machine.
+            "Env": ["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "GOMAXPROCS=1", "GOGC=400"],
             "Entrypoint": image.entrypoint,
             "User": image.user,
             "WorkingDir": "/",

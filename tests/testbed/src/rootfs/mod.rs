@@ -82,7 +82,7 @@ pub struct Rootfs {
 }
 
 /// Files of a node besides its programs: path, content, mode.
-const NODE_FILES: [(&str, &str, u32); 10] = [
+const NODE_FILES: [(&str, &str, u32); 11] = [
     (
         "usr/lib/systemd/system/kubelet.service",
         include_str!("../../assets/node/usr/lib/systemd/system/kubelet.service"),
@@ -126,6 +126,11 @@ const NODE_FILES: [(&str, &str, u32); 10] = [
     (
         "etc/cloud/ds-identify.cfg",
         include_str!("../../assets/node/etc/cloud/ds-identify.cfg"),
+        0o644,
+    ),
+    (
+        "etc/systemd/system.conf.d/testbed.conf",
+        include_str!("../../assets/node/etc/systemd/system.conf.d/testbed.conf"),
         0o644,
     ),
     (

@@ -23,7 +23,7 @@ impl Rootfs {
     pub fn of_servers(&self, software: &Software) -> Result<Self> {
         let (downloads, flannel) = (downloads(software)?, flannel()?);
         let is_shared = |path: &str| {
-            ["testbed-machine", "default/", "journald"]
+            ["testbed-machine", "default/", "testbed.conf"]
                 .iter()
                 .any(|it| path.contains(it))
         };
