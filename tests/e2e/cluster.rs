@@ -51,10 +51,14 @@ impl<'a> Cluster<'a> {
             .collect()
     }
 
-    /// The slots of its ledger, one for each member.
+    /// The slots of its ledger, one for each member. A founder gets the name of its machine, which the ledger leaves out.
     pub fn slots(&self) -> Result<Vec<Value>> {
         let slots = self.etcd_status()?["ledger"]["slots"].take();
-        Ok(serde_json::from_value(slots)?)
+        let mut slots: Vec<Value> = serde_json::from_value(slots)?;
+        for slot in slots.iter_mut().filter(|slot| slot["name"].is_null()) {
+            slot["name"] = slot["machine"].clone();
+        }
+        Ok(slots)
     }
 
     /// The machines that have a member, sorted by name.

@@ -43,10 +43,7 @@ pub(super) fn boot_as(cluster: &Cluster<'_>, number: u8, member: &str) -> Result
         let slots = cluster.slots()?;
         let slot = slots.iter().find(|slot| slot["machine"] == name.as_str());
         let slot = slot.with_context(|| format!("{name} has no member: {slots:?}"))?;
-        ensure!(
-            member == name || slot["name"] == member,
-            "{name} has another member: {slot}"
-        );
+        ensure!(slot["name"] == member, "{name} has another member: {slot}");
         let config = cluster.stage.user_data(&cluster.name, &name)?;
         let manifest = crate::user_data::parse(&config);
         let etcd = manifest

@@ -70,7 +70,9 @@ pub fn first_report(cluster: &Cluster) -> Result<()> {
     check_opens_no_seed(stage, machine, &report)?;
     check_memory(machine)?;
     let [backup, manifest] = edited;
-    machine.shell_output(&format!("rm {backup} && sed -i '$d' {manifest}"))?;
+    machine.shell_output(&format!(
+        "rm {backup} && sed -i '$d' {manifest} && chmod 600 {manifest}"
+    ))?;
     wait_status(stage, &Value::Null)?;
     stage.wait_for_condition(NAME, "AgentsConnected", MACHINES_LIMIT)?;
     wait_idle(cluster, MACHINES_LIMIT)?;

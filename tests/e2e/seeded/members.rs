@@ -31,7 +31,7 @@ pub fn list_machines(cluster: &Cluster, count: u8) -> Result<()> {
 pub fn boot_next(cluster: &Cluster, known: &mut Vec<Value>) -> Result<Arc<Machine>> {
     let slot = block_until("a new member", MACHINES_LIMIT, || {
         let is_new = |slot: &Value| {
-            slot["started"] == false && known.iter().all(|it| it["name"] != slot["name"])
+            slot["started"] != true && known.iter().all(|it| it["name"] != slot["name"])
         };
         cluster
             .slots()?

@@ -88,11 +88,10 @@ pub fn lost_quorum(cluster: &Cluster) -> Result<()> {
 pub fn from_backup(cluster: &Cluster) -> Result<()> {
     let (stage, machines) = (cluster.stage, cluster.serving()?);
     let operator = stage.operator("seedbed-0")?;
-    let (_store, file) = back_up(cluster)?;
     let token = ["-n", "kube-system", "secret", "bootstrap-token-abcdef"];
     cluster.kubectl(&["-n", "kube-system", "create", "secret", "generic", token[3]])?;
     cluster.kubectl(&["create", "configmap", "saved"])?;
-    seedbed(cluster, &["backup", "now"], &[])?;
+    let (_store, file) = back_up(cluster)?;
     let saved = config_maps(cluster, &machines[0])?;
     cluster.kubectl(&[&["delete"], &token[..]].concat())?;
     cluster.kubectl(&["create", "configmap", "later"])?;
@@ -125,11 +124,10 @@ pub fn from_backup(cluster: &Cluster) -> Result<()> {
 pub fn everything_lost(cluster: &Cluster) -> Result<()> {
     let (stage, machines) = (cluster.stage, cluster.serving()?);
     let operator = stage.operator("seedbed-0")?;
+    cluster.kubectl(&["create", "configmap", "outlasts"])?;
     let (s3, file) = back_up(cluster)?;
     let secret = credentials(&s3);
     let latest = ["--backup", "latest", "--identity", &file, "--yes"];
-    cluster.kubectl(&["create", "configmap", "outlasts"])?;
-    seedbed(cluster, &["backup", "now"], &[])?;
     let saved = config_maps(cluster, &machines[0])?;
     let mut manifest = stage.get("controlplane", NAME)?;
     manifest["metadata"] = json!({"name": NAME, "namespace": NAMESPACE});
@@ -167,16 +165,16 @@ pub fn everything_lost(cluster: &Cluster) -> Result<()> {
     let mut booted = Vec::new();
     std::thread::scope(|scope| {
         let restoring = scope.spawn(|| restore(cluster, &latest));
-        wait_said(stage, &format!("seedbed deliver {NAME} cp-1"))?;
+        wait_said(stage, &format!("seedbed deliver {NAME}"))?;
         let published = stage.get("controlplane", NAME)?["status"]["published"].take();
         ensure!(
             published["version"] == manifest["spec"]["version"],
             "{published}"
         );
-        boot_next(cluster, &mut booted)?;
+        let founder = boot_next(cluster, &mut booted)?;
         // No registry has it.
         wait_said(stage, "agent.image")?;
-        bring_image(&stage.state, &machines[0])?;
+        bring_image(&stage.state, &founder)?;
         tell(
             NAME,
             &restoring.join().map_err(|_| anyhow!("it has panicked"))??,
@@ -241,7 +239,7 @@ fn leaves_no_identity_when_it_is_ended(stage: &MachineStage, identity: &str) -> 
     Ok(())
 }
 
-/// Turns backups on. Returns their store, and the file with the identity that opens them.
+/// Turns backups on, and takes one. Returns their store, and the file with the identity that opens them.
 fn back_up(cluster: &Cluster<'_>) -> Result<(S3, String)> {
     // Steps share a stage, and the port names the store's folder.
     static PORT: AtomicU16 = AtomicU16::new(9100);
