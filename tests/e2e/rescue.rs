@@ -12,14 +12,14 @@ use crate::site::{Site, on_servers};
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads::{application_works, found};
 
+const ADVISED: &str = "seedbed restore -f cluster.yaml";
+
 #[test]
 fn one_command_repairs_a_lost_quorum() -> Result<()> {
     on_servers(4, "10.0.0.10", |site| {
         let [status, restore] = commands_of_the_manual()?;
         let restore = format!("{restore} --yes");
         found(site)?;
-        site.refuses(&restore, &["etcd has a quorum"])?;
-        site.refuses("seedbed restore", &["prod manages itself"])?;
         replace_a_member(site)?;
         site.run("kubectl create configmap acknowledged")?;
         let [first, second, survivor, _] = &site.servers.servers[..] else {
@@ -36,14 +36,7 @@ fn one_command_repairs_a_lost_quorum() -> Result<()> {
                 &["still reach server-2"],
             )?;
             second.power_off()?;
-            let said = site.run(&format!("{status}; echo $?"))?;
-            tell("rescue", &said);
-            ensure!(
-                said.contains("has lost its quorum")
-                    && said.contains("seedbed restore -f")
-                    && said.ends_with('2'),
-                "{said}"
-            );
+            site.run(&format!("{status}; test $? = 2"))?;
             let foreign = checkout().join("tests/formats/3");
             fs::create_dir(site.servers.laptop.file("/root/other"))?;
             for (from, to) in [
@@ -66,7 +59,7 @@ fn one_command_repairs_a_lost_quorum() -> Result<()> {
                 |step| match step {
                     "lock the machines" => others_see_the_restore(site, &status, &restore),
                     "tell the agents of new certificates" => {
-                        site.refuses(&status, &["Continue it:"])
+                        first_finding(site, &status, "Restoring", Some(ADVISED))
                     }
                     _ => Ok(()),
                 },
@@ -100,8 +93,18 @@ pub fn commands_of_the_manual() -> Result<[String; 2]> {
         .context("not two commands")
 }
 
+/// Checks the reason of the first finding of a `status` command, and the command that it advises.
+fn first_finding(site: &Site, status: &str, reason: &str, command: Option<&str>) -> Result<()> {
+    let first = &site.json(&format!("{status} -o json"))?["findings"][0];
+    ensure!(
+        first["reason"] == reason && first["command"].as_str() == command,
+        "{first}"
+    );
+    Ok(())
+}
+
 /// So that the cluster has a past.
-fn replace_a_member(site: &Site) -> Result<()> {
+pub fn replace_a_member(site: &Site) -> Result<()> {
     site.run("echo server-3 | seedbed reset server-3 --return && seedbed deliver prod server-3 -n clusters --yes")?;
     site.awaits("{.status.readyMachines} {.status.etcdMembers}", "3/3 3/3")?;
     Ok(())
@@ -146,8 +149,13 @@ pub fn with_only_ssh(site: &Site, work: impl FnOnce() -> Result<()>) -> Result<(
 
 /// While a restore is interrupted that has stopped nothing. A running one would hold the lock on the state directory.
 fn others_see_the_restore(site: &Site, status: &str, restore: &str) -> Result<()> {
-    site.refuses(status, &["has lost its quorum"])?;
-    site.refuses(&format!("flock prod.seedbed {status}"), &["Wait for it."])?;
+    first_finding(site, status, "LostQuorum", Some(ADVISED))?;
+    first_finding(
+        site,
+        &format!("flock prod.seedbed {status}"),
+        "Restoring",
+        None,
+    )?;
     site.refuses(
         &format!("{restore} --state colleague"),
         &["has been restoring"],

@@ -114,6 +114,19 @@ fn the_advice_leads_from_a_lost_quorum_to_a_restore() {
     });
 }
 
+#[test]
+fn an_interrupted_restore_is_to_be_continued() {
+    with_cluster(async |user| {
+        for incident in [PowerCut(1), PowerCut(2)] {
+            incident.strike(&mut user.world());
+        }
+        user.interrupts("restore -f FILE --state STATE", "tidy the new cluster")
+            .await;
+        let said = told(user, "status -f FILE --state STATE").await;
+        assert_says(&said, &["a restore has not finished", "Continue it:"]);
+    });
+}
+
 /// Runs a command, and waits until the cluster is healthy. Returns the findings that were seen meanwhile.
 async fn findings_during(user: &mut User, line: &str) -> Vec<Value> {
     user.watched = Some(Vec::new());

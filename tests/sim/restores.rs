@@ -45,6 +45,18 @@ impl User {
 }
 
 #[test]
+fn a_healthy_cluster_is_not_restored_without_a_backup() {
+    with_cluster(async |user| {
+        for (line, refusal) in [
+            (RESTORE, "etcd has a quorum"),
+            ("restore", "prod manages itself"),
+        ] {
+            assert_says(&user.runs(line).await.unwrap_err(), &[refusal]);
+        }
+    });
+}
+
+#[test]
 fn an_approval_covers_one_backup() {
     with_cluster(async |user| {
         let wrong = format!("{RESTORE} --backup {}", user.backs_up("wrong").await);
