@@ -86,6 +86,17 @@ pub fn add_servers(numbers: [u8; 2]) -> String {
     )
 }
 
+/// Lists the servers 5 to 7 in place of the first three. `address` has an `N` for a server's number.
+pub fn replace_servers(address: &str) -> String {
+    let edits = [1, 2, 3].map(|old| {
+        let new = old + 4;
+        let [from, to] = [old, new].map(|number: u8| address.replace('N', &number.to_string()));
+        let from = from.replace('.', r"\.");
+        format!("s/{from}/{to}/; s/server-{old}$/server-{new}/;")
+    });
+    format!("sed -i '{}' cluster.yaml", edits.concat())
+}
+
 pub fn with_endpoint(endpoint: &str) -> String {
     format!(
         r"sed -i '/^  endpoint:/d; s/^  replicas: 3/&\n  endpoint: {endpoint}/' cluster.yaml && time {UP}"

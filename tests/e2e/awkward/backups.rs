@@ -3,6 +3,7 @@
 use anyhow::{Result, ensure};
 use testbed::machine::Machine;
 
+use crate::endpoints::replace_servers;
 use crate::rescue::{commands_of_the_manual, interrupted, is_whole, with_only_ssh};
 use crate::site::Site;
 use crate::stage::tell;
@@ -45,7 +46,7 @@ pub fn all_servers_lost(site: &Site) -> Result<()> {
     site.servers.servers[..3]
         .iter()
         .try_for_each(Machine::power_off)?;
-    site.run(r"sed -i 's/10\.0\.0\.11/10.0.0.15/; s/10\.0\.0\.12/10.0.0.16/; s/10\.0\.0\.13/10.0.0.17/; s/server-1$/server-5/; s/server-2$/server-6/; s/server-3$/server-7/' cluster.yaml")?;
+    site.run(&replace_servers("10.0.0.1N"))?;
     with_only_ssh(site, || {
         site.refuses(&format!("{restore} --yes"), &["--backup"])?;
         interrupted(site, &format!("{restore} --backup offsite --yes"), |_| {

@@ -123,10 +123,10 @@ pub fn port_in_use(site: &Site) -> Result<()> {
 /// They get through a jump host with sshd's default limits. All are one server, so `init` refuses them once each has answered.
 pub fn hundred_logins(site: &Site) -> Result<()> {
     site.run(r"printf 'Host w-*\n  HostName 10.0.0.11\n  User ubuntu\n  ProxyJump ubuntu@198.18.0.3\n' >>.ssh/config")?;
-    let said = site.fails("time seedbed init w-0 $(seq -f --worker=w-%g 100)")?;
-    tell("awkward", &said);
-    ensure!(said.contains("w-0 has no usable address"), "{said}");
-    Ok(())
+    site.refuses(
+        "seedbed init w-0 $(seq -f --worker=w-%g 100)",
+        &["w-0 has no usable address"],
+    )
 }
 
 fn with_password(arguments: &str) -> String {
@@ -229,10 +229,6 @@ fn joins_another_cluster(site: &Site) -> Result<()> {
         ))?,
     );
     let address = site.run("kubectl --kubeconfig other.seedbed/kubeconfig get nodes -o jsonpath={.items[0].status.addresses[0].address}")?;
-    let said = site.fails(&reset)?;
-    ensure!(
-        address == "10.0.0.14" && said.contains("belongs to another cluster"),
-        "{address}: {said}"
-    );
-    Ok(())
+    ensure!(address == "10.0.0.14", "{address}");
+    site.refuses(&reset, &["belongs to another cluster"])
 }

@@ -2,25 +2,23 @@
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
-use testbed::{Component, by_kubeadm};
+use testbed::by_kubeadm;
 
 use super::keys::ROTATE;
 use super::stolen::{PKI, are_encrypted, is_locked_out, steal};
 use crate::site::on_servers;
-use crate::stage::tell;
+use crate::stage::{tell, version};
 
 #[test]
 fn an_adopted_cluster_gets_encryption_longer_lives_and_new_keys() -> Result<()> {
     on_servers(2, "", |site| {
-        let version = format!("v{}", Component::Kubernetes.version()?);
-        let _balancer = by_kubeadm::cluster(site.state, &site.servers, [1, 1], &version)?;
+        let _balancer = by_kubeadm::cluster(site.state, &site.servers, [1, 1], &version()?)?;
         site.run("seedbed adopt ubuntu@10.0.0.11 --name prod >cluster.yaml && seedbed adopt -f cluster.yaml --yes")?;
         steal(site)?;
-        let said = site.fails(&format!("{ROTATE} --key encryption"))?;
-        ensure!(
-            said.contains("nothing was changed") && said.contains("spec.encryption.enabled"),
-            "{said}"
-        );
+        site.refuses(
+            &format!("{ROTATE} --key encryption"),
+            &["nothing was changed", "spec.encryption.enabled"],
+        )?;
 
         let spec = json!({"spec": {"encryption": {"enabled": true}, "certificates": {"caValidity": "175200h"}}});
         site.run(&format!(
