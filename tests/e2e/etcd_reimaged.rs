@@ -10,8 +10,9 @@ use testbed::stage::NAMESPACE;
 use testbed::wait::block_until;
 
 use crate::cluster::Cluster;
-use crate::etcd_in_place::{self, QUOTA, processes};
-use crate::external_etcd::{STATE, boot_as, by_reference, etcd_cluster, etcd_machine, wait_for};
+use crate::external_etcd::{
+    self, QUOTA, STATE, boot_as, by_reference, etcd_cluster, etcd_machine, processes, wait_for,
+};
 use crate::kills;
 use crate::reprovision::{
     self, ARGUMENT, add_argument, check_machines, hash_to_approve, wait_released,
@@ -30,7 +31,7 @@ fn etcd_and_then_its_control_plane_are_reimaged_while_clients_write() {
 
 fn reimaged(stage: &MachineStage) -> Result<()> {
     let rollout = json!({"strategy": "Reprovision"});
-    let mut object = etcd_cluster(4);
+    let mut object = etcd_cluster(4)?;
     object["spec"]["rollout"] = rollout.clone();
     stage.apply_object(&object)?;
     let boot = |number| boot_as(stage, number, &etcd_machine(number).0);
@@ -43,14 +44,14 @@ fn reimaged(stage: &MachineStage) -> Result<()> {
     let api_servers = cluster.machines()?;
     api_servers.iter().try_for_each(|machine| machine.boot())?;
     cluster.wait_ready()?;
-    etcd_in_place::wait_idle(stage)?;
+    external_etcd::wait_idle(stage)?;
     reprovision::wait_idle(&cluster, MACHINES_LIMIT)?;
 
     let writer = cluster.writer()?;
     object["spec"]["extraArgs"] = json!([{"name": "quota-backend-bytes", "value": QUOTA}]);
     stage.apply_object(&object)?;
     let members = replace(stage, founders)?;
-    etcd_in_place::wait_idle(stage)?;
+    external_etcd::wait_idle(stage)?;
     wait_for(stage, "UpToDate", SEED_LIMIT)?;
     let report = writer.end()?;
     tell(NAME, &format!("three etcd machines reimaged: {report:?}"));

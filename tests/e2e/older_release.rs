@@ -9,7 +9,7 @@ use testbed::rootfs::{self, Software};
 
 use crate::cluster::soon;
 use crate::stage::{self, MachineStage, tell};
-use crate::{etcd, node_pools, pods, stock_kubeadm};
+use crate::{etcd, layouts, node_pools, pods};
 
 const VERSION: &str = "1.36.8";
 const WORKER: (&str, Ipv4Addr) = ("w-16", Ipv4Addr::new(198, 18, 0, 26));
@@ -73,7 +73,7 @@ fn founded(stage: &MachineStage) -> Result<()> {
     tell("newest", "a worker of the older release has joined");
     // Here for profile Kubeadm. Other tests check the other profiles.
     for machine in &beside {
-        stock_kubeadm::check_reads(&newest, machine)?;
+        layouts::check_reads(&newest, machine)?;
     }
     operator.process().stop()
 }

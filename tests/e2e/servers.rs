@@ -11,27 +11,7 @@ use testbed::wait::block_until;
 
 use crate::site::{UP, commands_of_the_readme, on_servers};
 use crate::stage::{MACHINES_LIMIT, tell};
-use crate::{life, minimal, rescue, workloads};
-
-#[test]
-fn a_cluster_with_ipv6_is_taken_over_by_helm_and_replaces_a_machine() -> Result<()> {
-    on_servers(3, "fd00:10::10", |site| {
-        let init = "seedbed init ubuntu@10.0.0.{11,12,13} --virtual-ip fd00:10::10 >cluster.yaml";
-        site.run(&format!("{init} && fit-to-testbed cluster.yaml && {UP}"))?;
-        life::frozen_holder(site)?;
-        let generation =
-            "kubectl -n seedbed-system get deployment seedbed -o jsonpath={.metadata.generation}";
-        let before = site.run(generation)?;
-        site.run("helm upgrade --install seedbed charts/seedbed -n seedbed-system -f prod.seedbed/values.yaml")?;
-        ensure!(
-            site.run(generation)? == before,
-            "Helm has changed the operator"
-        );
-        site.run("echo server-3 | seedbed reset prod server-3 -n clusters --return")?;
-        site.run("seedbed deliver prod server-3 -n clusters --yes")?;
-        site.awaits("{.status.readyMachines} {.status.etcdMembers}", "3/3 3/3")
-    })
-}
+use crate::{minimal, rescue, workloads};
 
 /// The laptop's files are those of the first day, and stay so.
 #[test]

@@ -1,4 +1,4 @@
-//! A cluster without a shared address. Server N is 10.0.N.10, alone in its subnet.
+//! Clusters from `up` on other networks than the README's.
 
 use std::time::{Duration, Instant};
 
@@ -7,31 +7,43 @@ use testbed::machine::Machine;
 use testbed::servers::Servers;
 use testbed::wait::block_until;
 
-use crate::endpoints::{PUBLISHED, worker_reaches_the_api};
+use crate::endpoints::{PUBLISHED, replace_servers, worker_reaches_the_api};
 use crate::site::{Site, Steps, UP, on_servers};
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads::{is_healthy, start_application};
-use crate::{journey, life};
+use crate::{journey, life, rescue};
 
-const STEPS: Steps = steps![
+/// The cluster has no shared address. Server N is 10.0.N.10, alone in its subnet.
+const ROUTED: Steps = steps![
     self::dead_endpoint,
     life::power_cut,
     // It leaves the first three servers off.
     self::replaced_servers,
 ];
+const IPV6: Steps = steps![life::frozen_holder, self::helm_takes_over];
 
 #[test]
 fn journey() {
-    journey::run(&[(STEPS, |steps| {
-        on_servers(7, "", |site| {
-            route(&site.servers)?;
-            site.run(&format!(
+    journey::run(&[
+        (ROUTED, |steps| {
+            on_servers(7, "", |site| {
+                route(&site.servers)?;
+                site.run(&format!(
                 "seedbed init ubuntu@10.0.{{1,2,3}}.10 --worker ubuntu@10.0.4.10 >cluster.yaml && fit-to-testbed cluster.yaml && {UP}"
             ))?;
-            start_application(site)?;
-            steps.run(|step| step(site).and_then(|()| is_healthy(site)))
-        })
-    })]);
+                start_application(site)?;
+                steps.run(|step| step(site).and_then(|()| is_healthy(site)))
+            })
+        }),
+        (IPV6, |steps| {
+            on_servers(3, "fd00:10::10", |site| {
+                let init =
+                    "seedbed init ubuntu@10.0.0.{11,12,13} --virtual-ip fd00:10::10 >cluster.yaml";
+                site.run(&format!("{init} && fit-to-testbed cluster.yaml && {UP}"))?;
+                steps.run(|step| step(site))
+            })
+        }),
+    ]);
 }
 
 /// Gives each server a subnet of its own at every boot, with the jump host as the router.
@@ -82,14 +94,24 @@ fn dead_endpoint(site: &Site) -> Result<()> {
 
 /// One edit replaces all three servers, and the endpoint with them.
 fn replaced_servers(site: &Site) -> Result<()> {
-    let replace = r"s/10\.0\.1\.10/10.0.5.10/; s/10\.0\.2\.10/10.0.6.10/; s/10\.0\.3\.10/10.0.7.10/; s/server-1$/server-5/; s/server-2$/server-6/; s/server-3$/server-7/";
-    tell(
-        "subnets",
-        &site.run(&format!("sed -i '{replace}' cluster.yaml && time {UP}"))?,
-    );
+    site.run(&replace_servers("10.0.N.10"))?;
+    tell("subnets", &site.run(&format!("time {UP}"))?);
     site.servers.servers[..3]
         .iter()
         .try_for_each(Machine::power_off)?;
     site.awaits(PUBLISHED, "10.0.5.10 true")?;
     worker_reaches_the_api(site)
+}
+
+/// The operator stays as it is, and then replaces a member.
+fn helm_takes_over(site: &Site) -> Result<()> {
+    let generation =
+        "kubectl -n seedbed-system get deployment seedbed -o jsonpath={.metadata.generation}";
+    let before = site.run(generation)?;
+    site.run("helm upgrade --install seedbed charts/seedbed -n seedbed-system -f prod.seedbed/values.yaml")?;
+    ensure!(
+        site.run(generation)? == before,
+        "Helm has changed the operator"
+    );
+    rescue::replace_a_member(site)
 }

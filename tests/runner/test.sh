@@ -43,8 +43,9 @@ target tests/sim.rs days::test
 target tests/seed.rs lease::test
 target tests/formats.rs chart::test
 echo '#[test] #[ignore] fn capture() { panic!() }' >>tests/formats.rs
-target tests/e2e.rs rescue::one_command field_cases::test flux::test renewal::test
-for name in etcd machines oracles membership_search; do
+target tests/e2e.rs rescue::one_command renewal::test
+target tests/machines.rs firewall::test flannel::test
+for name in etcd oracles membership_search; do
     target "tests/$name.rs"
 done
 cat >>act.rs <<'END'
@@ -90,43 +91,43 @@ expect() { # exit status and last line, tests that run, suite...
     [ "$status: $(tail -n 1 said)" = "$1" ] || fail "expected $1, and the status is $status"
     [ "$(sort ran | xargs)" = "$2" ] || fail "expected $2 to run, not $(sort ran | xargs)"
 }
-suites=(default incidents life layouts)
-all="chart days docs field_cases first flux lease one rescue second two unit"
+suites=(default incidents life machines)
+all="chart days docs firewall first flannel lease one rescue second two unit"
 
 # It goes on after failures and crashes, and names them.
-FAIL="unit days first one rescue" CRASH="lease flux" expect "1: 5 passed, 7 failed" "$all" "${suites[@]}"
+FAIL="unit days first one rescue" CRASH="lease flannel" expect "1: 5 passed, 7 failed" "$all" "${suites[@]}"
 says "unit was told to fail"
 says "rescue was told to fail"
-says "^FAILED: layouts e2e flux::test"
+says "^FAILED: machines machines flannel::test"
 says "^FAILED, did not end: default seed lease::test"
 says "^ignored: default formats capture"
 says "^incidents +1 +1 +0 +0 +1m01s"
 
 # Passes stand, but not for the full length.
-RESUME=1 expect "0: 12 passed, 0 failed" "days first flux lease one rescue unit" "${suites[@]}"
-RESUME=1 expect "0: 2 passed, 0 failed" "" layouts
-RESUME=1 SEEDBED_SOAK=1 expect "0: 2 passed, 0 failed" "field_cases flux" layouts
+RESUME=1 expect "0: 12 passed, 0 failed" "days first flannel lease one rescue unit" "${suites[@]}"
+RESUME=1 expect "0: 2 passed, 0 failed" "" machines
+RESUME=1 SEEDBED_SOAK=1 expect "0: 2 passed, 0 failed" "firewall flannel" machines
 
 # Without RESUME, everything runs again. An interruption ends the test, and keeps the results so far.
 : >ran
-HANG=flux setsid tests/run.sh layouts >said 2>&1 &
+HANG=flannel setsid tests/run.sh machines >said 2>&1 &
 running=$!
 for _ in {1..600}; do
-    ! grep -qx flux ran || break
+    ! grep -qx flannel ran || break
     sleep 0.2
 done
 kill -- "-$running"
 ! wait "$running" || fail "it has succeeded although it was interrupted"
 running=""
 says "^1 passed, 1 failed"
-RESUME=1 expect "0: 2 passed, 0 failed" flux layouts
+RESUME=1 expect "0: 2 passed, 0 failed" flannel machines
 
 # Mistakes fail the run.
 expect "1: 0 passed, 1 failed" "" no_such_suite
 expect "1: 0 passed, 1 failed" "" soak-clocks
 SEEDBED_SOAK=1 expect "0: 1 passed, 0 failed" renewal soak-clocks
 echo '#[test] fn forgotten() {}' >>tests/e2e.rs
-expect "1: 2 passed, 1 failed" "field_cases flux" layouts
+expect "1: 2 passed, 1 failed" "one two" life
 says "^NOT RUN: no-suite e2e forgotten"
 echo mistake >>tests/e2e.rs
-expect "1: 0 passed, 1 failed" "" layouts
+expect "1: 0 passed, 1 failed" "" life

@@ -1,4 +1,4 @@
-//! `examples/gitops`: its values with the real helm, and its clusters with the real operator. `tests/e2e/flux.rs` runs Flux.
+//! `examples/gitops`: its values with the real helm, and its clusters with the real operator. `tests/e2e/layouts/flux.rs` runs Flux.
 
 use std::path::PathBuf;
 use std::process::Command;

@@ -1,38 +1,31 @@
-//! Profile `Hardened` on a real machine: it boots, Secrets are encrypted in etcd, requests are logged, and the API server
+//! Profile `Hardened` on real machines: Secrets are encrypted in etcd, requests are logged, and the API server
 //! verifies the kubelet's certificate.
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
+use testbed::process::Process;
 
-use crate::cluster::soon;
-use crate::stage::{self, MachineStage};
-use crate::{etcd, stock_kubeadm};
+use super::ip_families::{self, Families};
+use super::stock_kubeadm;
+use crate::cluster::{Cluster, soon};
+use crate::etcd;
+use crate::stage::MachineStage;
 
+pub const NAME: &str = "hardened";
 const WORD: &str = "in-plain-sight";
 
-#[test]
-fn a_hardened_control_plane_boots_encrypts_and_logs() {
-    stage::run(founded);
+/// Returns the load balancer for IPv6.
+pub fn found(stage: &MachineStage) -> Result<Process> {
+    ip_families::found(stage, NAME, Families::Both, |spec| {
+        // Without the audit log of the stage.
+        json_patch::merge(spec, &json!({"profile": "Hardened", "apiServer": null}));
+    })
 }
 
-fn founded(stage: &MachineStage) -> Result<()> {
-    let operator = stage.operator("seedbed-0")?;
-    let cluster = stage.apply_with("hardened", |object| {
-        let spec = object["spec"].as_object_mut().expect("a spec");
-        // Remove the audit log of the stage.
-        spec.remove("apiServer");
-        spec.insert("profile".to_owned(), json!("Hardened"));
-        spec.insert("replicas".to_owned(), json!(1));
-        let machines = spec["machines"].as_array_mut().expect("machines");
-        machines.truncate(1);
-    })?;
-    let machines = cluster.machines()?;
-    let machine = machines.first().context("no machine")?;
-    machine.boot()?;
-    cluster.wait_ready()?;
-
+pub fn encrypts_and_logs(stage: &MachineStage) -> Result<()> {
+    let (cluster, machine) = (Cluster::new(stage, NAME), &stage.named("cp-1")?);
     let literal = format!("--from-literal=word={WORD}");
-    soon(|| cluster.kubectl(&["create", "secret", "generic", "probe", &literal]))?;
+    soon(|| cluster.kubectl_at(machine, &["create", "secret", "generic", "probe", &literal]))?;
     let stored = etcd::stored(machine, "/registry/secrets/default/probe")?;
     let text = String::from_utf8_lossy(&stored);
     ensure!(text.starts_with("k8s:enc:secretbox:v1:key1:"), "{text}");
@@ -55,6 +48,5 @@ fn founded(stage: &MachineStage) -> Result<()> {
 
     stock_kubeadm::check_reads(&cluster, machine)?;
     let pod = format!("kube-apiserver-{}", machine.name());
-    soon(|| cluster.kubectl(&["-n", "kube-system", "logs", "--tail=1", &pod]))?;
-    operator.process().stop()
+    soon(|| cluster.kubectl(&["-n", "kube-system", "logs", "--tail=1", &pod])).map(drop)
 }

@@ -18,28 +18,14 @@ const FILES: [&str; 2] = [
     "clusters/production/workers.yaml",
 ];
 
-#[test]
-fn flux_makes_a_cluster_follows_its_rollouts_and_prunes_nothing() {
-    stage::run(|stage| {
-        let chart = checkout().join("charts/seedbed");
-        let protect = |is_on: bool| {
-            stage.release.upgrade(
-                &chart,
-                &[
-                    "--reuse-values",
-                    &format!("--set=admissionPolicy.enabled={is_on}"),
-                ],
-            )
-        };
-        protect(true)?;
-        let (operator, flux) = (
-            stage.operator("seedbed-0")?,
-            Flux::start(stage, &checkout().join("examples/gitops"))?,
-        );
-        let done = from_git(stage, &flux).with_context(|| format!("{:#?}", kustomization(stage)));
-        protect(false)?;
-        done.and(operator.process().stop())
-    });
+/// Flux makes a cluster, follows its rollouts, and prunes nothing.
+pub fn gitops(stage: &MachineStage) -> Result<()> {
+    let protect = ["--reuse-values", "--set=admissionPolicy.enabled=true"];
+    stage
+        .release
+        .upgrade(&checkout().join("charts/seedbed"), &protect)?;
+    let flux = Flux::start(stage, &checkout().join("examples/gitops"))?;
+    from_git(stage, &flux).with_context(|| format!("{:#?}", kustomization(stage)))
 }
 
 fn from_git(stage: &MachineStage, flux: &Flux) -> Result<()> {
@@ -140,7 +126,10 @@ fn prunes_nothing(stage: &MachineStage, flux: &Flux) -> Result<()> {
     flux.commit()?;
     block_until("Flux to be refused", SEED_LIMIT, || {
         let status = kustomization(stage)?["status"].to_string();
-        ensure!(status.matches("is protected").count() >= 2, "{status}");
+        ensure!(
+            status.matches("seedbed.dev/protected").count() >= 2,
+            "{status}"
+        );
         Ok(())
     })?;
     ensure!(

@@ -9,20 +9,14 @@ use testbed::stage::{NAMESPACE, condition_of};
 use testbed::wait::block_until;
 
 use crate::membership::with_machines;
-use crate::stage::{self, MACHINES_LIMIT, MachineStage, SEED_LIMIT};
+use crate::stage::{MACHINES_LIMIT, MachineStage, SEED_LIMIT};
 
 const NAME: &str = "advised";
 /// The load balancer forwards to 6443, so nothing answers at the endpoint, as before kube-vip has its Lease.
 const PORT: u16 = 8443;
 const AUTHENTICATION: &str = "/etc/kubernetes/probes-only.json";
 
-#[test]
-fn the_advice_about_ports_anonymous_requests_and_kube_vip_works() {
-    stage::run(advised);
-}
-
-fn advised(stage: &MachineStage) -> Result<()> {
-    let operator = stage.operator("seedbed-0")?;
+pub fn advice_for_kube_vip(stage: &MachineStage) -> Result<()> {
     let tried = json!([
         {"name": "secure-port", "value": PORT.to_string()},
         {"name": "anonymous-auth", "value": "false"},
@@ -59,7 +53,7 @@ fn advised(stage: &MachineStage) -> Result<()> {
         let code = anonymous(machine, path)?;
         ensure!(code.trim() == wanted, "{path} answers {code}");
     }
-    operator.process().stop()
+    Ok(())
 }
 
 /// One machine of profile Kubeadm, with these arguments of its API server.

@@ -10,29 +10,32 @@ use serde_json::{Value, json};
 use testbed::images::content::TOOLS_IMAGE;
 use testbed::machine::Machine;
 use testbed::network::{cni_conflist, ipv6_of};
+use testbed::process::Process;
 use testbed::stage::condition_of;
 use testbed::wait::block_until;
 use testbed::{netns, progress};
 
+use super::hardened;
 use crate::cluster::{Cluster, soon};
 use crate::pods;
-use crate::stage::{self, ENDPOINT, MACHINES_LIMIT, MachineStage, tell};
+use crate::stage::{self, ENDPOINT, MACHINES_LIMIT, MachineStage};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Families {
+pub enum Families {
     /// IPv4 first.
     Both,
     Ipv6,
 }
 
-#[test]
-fn pods_have_addresses_of_both_families() {
-    stage::run(|stage| founded(stage, "dual-stack", Families::Both));
+pub fn both_families(stage: &MachineStage) -> Result<()> {
+    let cluster = Cluster::new(stage, hardened::NAME);
+    check(&cluster, Families::Both)?;
+    soon(|| check_node_ranges(&cluster))
 }
 
-#[test]
-fn a_control_plane_needs_no_ipv4() {
-    stage::run(|stage| founded(stage, "ipv6", Families::Ipv6));
+pub fn only_ipv6(stage: &MachineStage) -> Result<()> {
+    let _endpoint = found(stage, "ipv6", Families::Ipv6, |_| ())?;
+    check(&Cluster::new(stage, "ipv6"), Families::Ipv6)
 }
 
 impl Families {
@@ -49,31 +52,37 @@ impl Families {
     }
 }
 
-fn founded(stage: &MachineStage, name: &str, families: Families) -> Result<()> {
-    let _operator = stage.operator("seedbed-0")?;
-    let cluster = stage.apply_with(name, |object| change(&mut object["spec"], families))?;
+/// Founds three machines. Returns the load balancer for IPv6.
+pub fn found(
+    stage: &MachineStage,
+    name: &str,
+    families: Families,
+    edit: impl FnOnce(&mut Value),
+) -> Result<Process> {
+    let cluster = stage.apply_with(name, |object| {
+        change(&mut object["spec"], families);
+        edit(&mut object["spec"]);
+    })?;
     let machines = cluster.machines()?;
-    let _endpoint = stage.add_ipv6()?;
+    let endpoint = stage.add_ipv6()?;
     for machine in &machines {
         if families == Families::Ipv6 {
             refuse_ipv4(machine)?;
         }
         machine.boot()?;
     }
-    let ready = cluster.wait_ready()?.as_secs_f64();
-    tell(name, &format!("Ready {ready:.1} s after power-on"));
-    let etcd = cluster.etcd_status()?;
+    cluster.wait_ready()?;
+    Ok(endpoint)
+}
+
+fn check(cluster: &Cluster<'_>, families: Families) -> Result<()> {
+    let (etcd, machines) = (cluster.etcd_status()?, cluster.serving()?);
     ensure!(etcd["healthyMembers"] == "3/3", "{etcd:#}");
     for machine in &machines {
-        check_machine(&cluster, machine, &families.addresses(machine.address()))?;
+        check_machine(cluster, machine, &families.addresses(machine.address()))?;
     }
-    if families == Families::Both {
-        soon(|| check_node_ranges(&cluster))?;
-    }
-    pods::wait_addons(&cluster)?;
-    check_pods(&cluster, &machines, families)?;
-    tell(name, "pods reach each other and a Service");
-    Ok(())
+    pods::wait_addons(cluster)?;
+    check_pods(cluster, &machines, families)
 }
 
 /// Gives the example addresses of these families.

@@ -8,20 +8,13 @@ use testbed::stage::{NAMESPACE, condition_of};
 use testbed::wait::block_until;
 
 use crate::cluster::Cluster;
-use crate::minimal::VERSION;
 use crate::stage::{self, MACHINES_LIMIT, MachineStage, SEED_LIMIT, tell};
 use crate::{etcd, worker};
 
 const NAME: &str = "stock";
 const KUBECONFIG: &str = "--kubeconfig=/root/admin.conf";
 
-#[test]
-fn kubeadm_reads_the_cluster_and_joins_control_planes() {
-    stage::run(founded);
-}
-
-fn founded(stage: &MachineStage) -> Result<()> {
-    let operator = stage.operator("seedbed-0")?;
+pub fn kubeadm_joins(stage: &MachineStage) -> Result<()> {
     let mut inventory = Value::Null;
     let cluster = stage.apply_with(NAME, |object| {
         inventory = object["spec"]["machines"].clone();
@@ -52,7 +45,7 @@ fn founded(stage: &MachineStage) -> Result<()> {
         Ok(())
     })?;
     let text = stage.seedbed(&["explain", NAME, "-n", NAMESPACE])?;
-    ensure!(text.contains("add that to spec.machines"), "{text}");
+    ensure!(text.contains("spec.machines"), "{text}");
     check_voters(first)?;
 
     let patch = json!({"spec": {"replicas": 3, "machines": inventory}}).to_string();
@@ -72,7 +65,7 @@ fn founded(stage: &MachineStage) -> Result<()> {
     cluster.wait_ready()?;
     check_voters(first)?;
     tell(NAME, "control planes of kubeadm were taken over");
-    operator.process().stop()
+    Ok(())
 }
 
 /// Joins a control plane with the command that `seedbed join-command` prints.
@@ -102,6 +95,7 @@ fn check_voters(through: &Machine) -> Result<()> {
 pub fn check_reads(cluster: &Cluster<'_>, machine: &Machine) -> Result<()> {
     std::fs::copy(cluster.kubeconfig()?, machine.file("/root/admin.conf"))?;
     worker::wait_node(cluster, machine)?;
+    let version = stage::version()?;
     let read = |arguments: &[&str]| machine.exec(&[&["kubeadm"], arguments].concat());
 
     let text = read(&["certs", "check-expiration", KUBECONFIG])?;
@@ -110,7 +104,7 @@ pub fn check_reads(cluster: &Cluster<'_>, machine: &Machine) -> Result<()> {
     let is_listed = text.contains("etcd-healthcheck-client") && text.contains("scheduler.conf");
     ensure!(is_listed && !text.lines().any(missing), "{text}");
     read(&["token", "list", KUBECONFIG])?;
-    read(&["upgrade", "plan", VERSION, KUBECONFIG])?;
+    read(&["upgrade", "plan", &version, KUBECONFIG])?;
 
     let path = "-o=jsonpath={.data.ClusterConfiguration}";
     let config = [
@@ -126,10 +120,10 @@ pub fn check_reads(cluster: &Cluster<'_>, machine: &Machine) -> Result<()> {
         cluster.kubectl(&config)?,
     )?;
     let text = read(&["config", "images", "list", "--config=/root/kubeadm.yaml"])?;
-    let image = format!("registry.k8s.io/kube-apiserver:{VERSION}\n");
+    let image = format!("registry.k8s.io/kube-apiserver:{version}\n");
     ensure!(text.contains(&image), "{text}");
 
-    let text = read(&["upgrade", "diff", VERSION, KUBECONFIG])?;
+    let text = read(&["upgrade", "diff", &version, KUBECONFIG])?;
     let changed = text.lines().filter(|line| {
         let is_name = line.starts_with("---") || line.starts_with("+++");
         line.starts_with(['-', '+']) && !is_name

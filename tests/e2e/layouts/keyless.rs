@@ -13,7 +13,7 @@ use testbed::machine::Machine;
 use testbed::wait::block_until;
 
 use crate::membership::{boot_as, patch, wait_members, with_machines};
-use crate::stage::{self, MACHINES_LIMIT, MachineStage, soak, tell};
+use crate::stage::{MACHINES_LIMIT, MachineStage, soak, tell};
 use crate::user_data;
 use crate::{node_pools, renewal, worker};
 
@@ -25,13 +25,7 @@ const PRESENT: &str = "sa";
 /// The last part of a Secret's name, and a piece of its key.
 type Key = (&'static str, String);
 
-#[test]
-fn machines_join_and_no_ca_key_is_on_any_disk() {
-    stage::run(founded);
-}
-
-fn founded(stage: &MachineStage) -> Result<()> {
-    let operator = stage.operator("seedbed-0")?;
+pub fn no_ca_keys(stage: &MachineStage) -> Result<()> {
     let cluster = stage.apply_with(NAME, |object| {
         with_machines(object, 3, 1);
         object["spec"]["certificates"] = json!({"caKeysOnNodes": "None"});
@@ -76,7 +70,6 @@ fn founded(stage: &MachineStage) -> Result<()> {
         tell(NAME, "kubelets have renewed their certificates");
     }
 
-    operator.process().stop()?;
     check_no_ca_key(stage, &[&founder, &second, &third], &[&listed, &by_hand])
 }
 
