@@ -1,14 +1,14 @@
 //! Causes the faults of tests/offline/docs/faults.md on three running machines, while a client writes. Faults that only test a
-//! decision of the operator are scenarios.
+//! decision of the operator are scenarios, and those that people cause are the journey `mistakes`.
 
-mod addons;
+pub mod addons;
 mod agents;
 mod deaths;
-mod kubelets;
+pub mod kubelets;
 mod machines;
 mod operators;
-mod people;
-mod pods;
+pub mod people;
+pub mod pods;
 mod trial;
 
 use std::collections::BTreeSet;
@@ -19,11 +19,10 @@ use testbed::{checkout, progress};
 
 use self::trial::Trial;
 use crate::journey::{self, Step};
-use crate::stage::{self, tell};
+use crate::stage;
 
-/// Causes a fault while all machines are to get a change, and repairs it. Does not wait until they have the change. Returns what
-/// it has seen.
-type Fault = fn(&mut Trial) -> Result<String>;
+/// Causes a fault while all machines are to get a change, and repairs it. Does not wait until they have the change.
+pub type Fault = fn(&mut Trial) -> Result<()>;
 
 const STEPS: &[Step<Fault>] = steps![
     agents::agent_is_killed,
@@ -32,36 +31,27 @@ const STEPS: &[Step<Fault>] = steps![
     agents::disk_is_read_only,
     pods::pod_never_answers,
     kubelets::node_is_not_ready,
-    pods::image_is_missing,
-    pods::image_is_deleted,
     machines::power_is_cut,
     machines::api_server_is_silent,
     operators::two_at_once,
-    people::manifest_is_edited,
-    people::backup_is_left,
-    people::manifest_is_half_written,
     pods::nobody_leads,
     machines::member_is_cut_off,
-    pods::webhook_refuses,
-    addons::corefile_is_edited,
-    addons::kube_proxy_is_replaced,
-    kubelets::nothing_runs_from_var,
     kubelets::systemd_stands_still,
     machines::containerd_restarts,
-    people::control_plane_is_deleted,
-    // Last, because `spec.version` cannot go back once all machines have its static pods.
-    kubelets::checksum_is_wrong,
-    kubelets::release_is_wrong,
 ];
 
 #[test]
 fn journey() {
-    journey::run(&[(STEPS, |steps| {
+    run(STEPS);
+}
+
+pub fn run(faults: &[Step<Fault>]) {
+    journey::run(&[(faults, |steps| {
         stage::on_stage(|stage| {
             let mut trial = Trial::found(stage, "faults")?;
             steps.run(|fault| {
                 let writer = trial.cluster.writer()?;
-                tell("faults", &fault(&mut trial)?);
+                fault(&mut trial)?;
                 trial.check_whole()?;
                 writer.end()?.check_went_on()
             })
@@ -82,7 +72,7 @@ const LEFT_OUT: &[(&str, &str)] = &[
     ),
     (
         "F26, F34, F36, F38",
-        "They need an upgrade to another minor release, and these machines run the newest",
+        "They need an upgrade to another minor release",
     ),
     ("F27, F28", "Seedbed does not check the load balancer"),
     (

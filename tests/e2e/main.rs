@@ -50,6 +50,7 @@ mod kubelet;
 mod layouts;
 mod life;
 mod membership;
+mod mistakes;
 mod node_pools;
 mod older_release;
 mod operator_killed;

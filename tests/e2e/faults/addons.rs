@@ -17,7 +17,7 @@ const NEXT: &str = "next";
 
 /// F40. CoreDNS gets another image, and somebody has put an unknown plugin into the Corefile. The edit stays, new pods fail,
 /// and one old pod stays Ready.
-pub fn corefile_is_edited(trial: &mut Trial<'_>) -> Result<String> {
+pub fn corefile_is_edited(trial: &mut Trial<'_>) -> Result<()> {
     let cluster = &trial.cluster;
     wait_addons(cluster)?;
     let deployment = cluster.get(DEPLOYMENT)?;
@@ -56,8 +56,7 @@ pub fn corefile_is_edited(trial: &mut Trial<'_>) -> Result<String> {
 
     set_corefile(cluster, &original)?;
     trial.set_spec(&before)?;
-    wait_addons(cluster)?;
-    Ok("the edit has stayed; a new pod has failed, and one old pod was Ready".to_owned())
+    wait_addons(cluster)
 }
 
 /// The image of a pod, or of a template for pods.
@@ -81,7 +80,7 @@ fn set_corefile(cluster: &Cluster<'_>, text: &str) -> Result<()> {
 }
 
 /// F41. Somebody disables kube-proxy in the spec, and then deletes it. Seedbed neither removes nor creates it.
-pub fn kube_proxy_is_replaced(trial: &mut Trial<'_>) -> Result<String> {
+pub fn kube_proxy_is_replaced(trial: &mut Trial<'_>) -> Result<()> {
     let cluster = &trial.cluster;
     let daemon_set = |verb: &[&str]| {
         let object = ["-n", "kube-system", verb[0], "daemonset", "kube-proxy"];
@@ -101,8 +100,7 @@ pub fn kube_proxy_is_replaced(trial: &mut Trial<'_>) -> Result<String> {
     ensure!(uid()?.is_empty(), "kube-proxy has come back");
 
     trial.set_spec(&before)?;
-    wait_addons(cluster)?;
-    Ok("its DaemonSet has stayed, and has not come back once it was deleted".to_owned())
+    wait_addons(cluster)
 }
 
 /// Waits until the operator has applied the objects of a spec with this many disabled addons.

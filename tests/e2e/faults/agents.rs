@@ -15,17 +15,16 @@ use crate::journal::{is_at_work, last_change};
 use crate::reprovision::wait_idle;
 
 /// F1. The agent is killed while the scheduler restarts with another argument. The next agent ends the change.
-pub fn agent_is_killed(trial: &mut Trial<'_>) -> Result<String> {
+pub fn agent_is_killed(trial: &mut Trial<'_>) -> Result<()> {
     trial.change()?;
     let machine = trial.begun()?;
     kill(&machine)?;
-    trial.wait_changed(&machine)?;
-    Ok(format!("the next agent of {} has ended it", machine.name()))
+    trial.wait_changed(&machine)
 }
 
 /// F2. The agent is killed between the rename of a manifest and its note of that. The next agent does not write it again, and
 /// the scheduler restarts once. An agent notes a manifest once its pod has answered, which takes many seconds.
-pub fn killed_before_its_note(trial: &mut Trial<'_>) -> Result<String> {
+pub fn killed_before_its_note(trial: &mut Trial<'_>) -> Result<()> {
     trial.change()?;
     let machine = block_until("a new manifest", LIMIT, || {
         let changed = trial.changed()?;
@@ -41,7 +40,7 @@ pub fn killed_before_its_note(trial: &mut Trial<'_>) -> Result<String> {
     kill(&machine)?;
     ensure!(is_at_work(&last_change(&machine)?), "it had noted the step");
 
-    let pgrep = ["pgrep", "--full", trial.argument().trim_start_matches('-')];
+    let pgrep = ["pgrep", "--full", trial.argument.trim_start_matches('-')];
     let mut schedulers = BTreeSet::new();
     block_until("the next agent to end the change", LIMIT, || {
         // pgrep fails if it finds none.
@@ -53,29 +52,30 @@ pub fn killed_before_its_note(trial: &mut Trial<'_>) -> Result<String> {
     trial.wait_changed(&machine)?;
     ensure!(version()? == first, "the manifest was written again");
     ensure!(schedulers.len() == 1, "new schedulers: {schedulers:?}");
-    let name = machine.name();
-    Ok(format!("{name} got one manifest, and one new scheduler"))
+    Ok(())
 }
 
 /// F4. The disk of an agent is full. Nothing begins on its machine before there is room, and the message says why.
-pub fn disk_is_full(trial: &mut Trial<'_>) -> Result<String> {
-    with_bad_disk(trial, ["size=1m", "size=300m"], "Held", "make room there")
+pub fn disk_is_full(trial: &mut Trial<'_>) -> Result<()> {
+    with_bad_disk(trial, 1, ["size=1m", "size=300m"], "Held", "MiB")
 }
 
 /// F4. The disk of an agent is read-only. Nothing begins on its machine before it can be written, and the message says why.
-pub fn disk_is_read_only(trial: &mut Trial<'_>) -> Result<String> {
-    with_bad_disk(trial, ["ro", "rw"], "Rolling", "Read-only file system")
+pub fn disk_is_read_only(trial: &mut Trial<'_>) -> Result<()> {
+    with_bad_disk(trial, 2, ["ro", "rw"], "Rolling", "Read-only file system")
 }
 
 /// Gives an agent a disk of its own for its state. The first mount option breaks it, and the second one repairs it. In
-/// between, the rollout has to be in this `phase` and say `why`.
+/// between, the rollout has to be in this `phase` and say `why`. Each fault takes another machine, because a kubelet waits
+/// twice as long each time its agent is killed.
 fn with_bad_disk(
     trial: &mut Trial<'_>,
+    index: usize,
     [spoil, mend]: [&str; 2],
     phase: &str,
     why: &str,
-) -> Result<String> {
-    let machine = Arc::clone(&trial.machines[0]);
+) -> Result<()> {
+    let machine = Arc::clone(&trial.machines[index]);
     let mount = format!("mount -t tmpfs -o size=300m,mode=700 agent {NOTES}");
     remount(&machine, &mount)?;
     let change = |option: &str| {
@@ -84,13 +84,12 @@ fn with_bad_disk(
     };
     change(spoil)?;
     trial.change()?;
-    let seen = trial.wait_said(phase, &[machine.name(), why])?;
+    trial.wait_for(phase, &[machine.name(), why])?;
     let changed = trial.changed()?;
     ensure!(!changed.contains(&machine.name()), "{changed:?}");
     change(mend)?;
     wait_idle(&trial.cluster, LIMIT)?;
-    remount(&machine, &format!("umount --lazy {NOTES}"))?;
-    Ok(seen)
+    remount(&machine, &format!("umount --lazy {NOTES}"))
 }
 
 /// Mounts or unmounts a disk for an agent's state, and copies the state: without it, the agent would not know what it has

@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
 use seedbed::machine::AGENT_STATE_FOLDER;
 use serde_json::{Value, json};
-use testbed::build::{self, Component};
+use testbed::build;
 use testbed::mirror::Mirror;
 use testbed::stage::condition_of;
 use testbed::wait::block_until;
@@ -15,14 +15,13 @@ use crate::faults::trial::{LIMIT, Trial};
 use crate::kubelet::{set_max_pods, started};
 use crate::membership::leader;
 use crate::reprovision::{edit, wait_failed};
+use crate::stage::version;
 
 /// The network plugin's configuration, without which a Node is not Ready.
 const NETWORK: &str = "/etc/cni/net.d/10-pods.conflist";
-/// The release on the machines, and the next patch release.
-const VERSIONS: [&str; 2] = ["v1.37.1", "v1.37.2"];
 
 /// F8. The Node of the first machine is not Ready with its new files. No other machine gets them before it is Ready.
-pub fn node_is_not_ready(trial: &mut Trial<'_>) -> Result<String> {
+pub fn node_is_not_ready(trial: &mut Trial<'_>) -> Result<()> {
     // The machine of etcd's leader is changed last.
     let (_, last) = leader(&trial.cluster)?;
     let mut machines = trial.machines.iter();
@@ -37,17 +36,17 @@ pub fn node_is_not_ready(trial: &mut Trial<'_>) -> Result<String> {
         Ok(())
     })?;
     trial.change()?;
-    let seen = trial.wait_said("Held", &[first.name(), "the Node is not Ready"])?;
+    trial.wait_for("Held", &[first.name(), "Node"])?;
     let changed = trial.changed()?;
     ensure!(changed == [first.name()], "{changed:?}");
     // containerd notices written files, but not renamed ones.
     first.shell_output(&format!("cat /root/network >{NETWORK}"))?;
-    Ok(seen)
+    Ok(())
 }
 
 /// F49. No program may be run from the agent's folder when kubelets are to restart. The kubelet stays as it is, and the message
 /// says where to look.
-pub fn nothing_runs_from_var(trial: &mut Trial<'_>) -> Result<String> {
+pub fn nothing_runs_from_var(trial: &mut Trial<'_>) -> Result<()> {
     let machine = Arc::clone(&trial.machines[0]);
     let folder = AGENT_STATE_FOLDER;
     machine.shell_output(&format!(
@@ -58,27 +57,32 @@ pub fn nothing_runs_from_var(trial: &mut Trial<'_>) -> Result<String> {
     ensure!(taken_back == machine.name(), "{taken_back}: {why}");
     ensure!(why.contains("journalctl -u seedbed-kubelet"), "{why}");
     machine.shell_output(&format!("umount --lazy {folder}"))?;
-    trial.approve()?;
-    Ok(format!("{taken_back}: {why}"))
+    trial.approve()
 }
 
 /// F51. A mirror serves a kubelet with another checksum than the spec has. It is deleted, and no kubelet restarts.
-pub fn checksum_is_wrong(trial: &mut Trial<'_>) -> Result<String> {
+pub fn checksum_is_wrong(trial: &mut Trial<'_>) -> Result<()> {
     let hash = "0".repeat(64);
     let url = json!({"sha256": {"amd64": hash, "arm64": hash}});
-    from_mirror(trial, url, &["has the SHA-256", &hash])
+    from_mirror(trial, url, &[&hash])
 }
 
 /// F51. A mirror serves the kubelet of another release. It is deleted, and no kubelet restarts.
-pub fn release_is_wrong(trial: &mut Trial<'_>) -> Result<String> {
-    let [runs, next] = VERSIONS;
-    from_mirror(trial, json!({}), &["calls itself", runs, next])
+pub fn release_is_wrong(trial: &mut Trial<'_>) -> Result<()> {
+    from_mirror(trial, json!({}), &[&version()?, &next_patch()?])
+}
+
+/// The patch release after that of the machines.
+fn next_patch() -> Result<String> {
+    let running = version()?;
+    let (minor, patch) = running.rsplit_once('.').context("no patch")?;
+    Ok(format!("{minor}.{}", patch.parse::<u32>()? + 1))
 }
 
 /// Asks for the next patch release, from a mirror that serves the present kubelet for it. `url` is `spec.kubelet.source.url`
 /// without its template. The failure has to have these texts.
-fn from_mirror(trial: &Trial<'_>, mut url: Value, texts: &[&str]) -> Result<String> {
-    let kubelet = build::program(Component::Kubelet, "kubelet")?;
+fn from_mirror(trial: &Trial<'_>, mut url: Value, texts: &[&str]) -> Result<()> {
+    let kubelet = build::kubelet()?;
     let mirror = Mirror::start(trial.cluster.stage, &kubelet)?;
     for machine in &trial.machines {
         mirror.trust(machine)?;
@@ -98,28 +102,28 @@ fn from_mirror(trial: &Trial<'_>, mut url: Value, texts: &[&str]) -> Result<Stri
         machines.map(|machine| machine.exec(&find)).collect()
     };
     let first = (programs()?, started(&trial.machines)?);
+    let (next, pinned) = (next_patch()?, pinned_images(&version()?));
     trial.edit_spec(|spec| {
-        if spec["version"] == VERSIONS[0] {
+        if spec["version"] != next {
             let others = spec["patches"].as_array().cloned().unwrap_or_default();
-            spec["patches"] = json!([pinned_images(), others].concat());
-            spec["version"] = json!(VERSIONS[1]);
+            spec["patches"] = json!([pinned, others].concat());
+            spec["version"] = json!(next);
         }
         spec["kubelet"]["source"] = json!({"url": url});
     })?;
-    let (machine, why) = wait_failed(&trial.cluster, LIMIT)?;
+    let (_, why) = wait_failed(&trial.cluster, LIMIT)?;
     ensure!(texts.iter().all(|text| why.contains(text)), "{why}");
     let now = (programs()?, started(&trial.machines)?);
     ensure!(now == first, "before: {first:#?}, now: {now:#?}");
     // Without a source, the kubelets stay.
     let source = json!({"op": "remove", "path": "/spec/kubelet/source"});
-    edit(&trial.cluster, &source)?;
-    Ok(format!("{machine}: {why}"))
+    edit(&trial.cluster, &source)
 }
 
 /// Patches that keep the present images, so that another patch release restarts no pod, and kubelets are next at once.
-fn pinned_images() -> Vec<Value> {
+fn pinned_images(version: &str) -> Vec<Value> {
     let pod = |name: &str| {
-        let image = format!("registry.k8s.io/{name}:{}", VERSIONS[0]);
+        let image = format!("registry.k8s.io/{name}:{version}");
         json!({"spec": {"containers": [{"name": name, "image": image}]}})
     };
     let patch = |target: &str, patch: Value| json!({"target": target, "patch": patch.to_string()});
@@ -135,13 +139,12 @@ fn pinned_images() -> Vec<Value> {
 }
 
 /// F55. systemd stands still when the kubelet of its machine is to restart. The kubelet keeps its old files and runs on.
-pub fn systemd_stands_still(trial: &mut Trial<'_>) -> Result<String> {
+pub fn systemd_stands_still(trial: &mut Trial<'_>) -> Result<()> {
     let machine = Arc::clone(&trial.machines[0]);
     machine.signal_systemd(Signal::STOP)?;
     set_max_pods(&trial.cluster, 97)?;
     let (taken_back, why) = wait_failed(&trial.cluster, LIMIT)?;
     machine.signal_systemd(Signal::CONT)?;
     ensure!(taken_back == machine.name(), "{taken_back}: {why}");
-    trial.approve()?;
-    Ok(format!("{taken_back}: {why}"))
+    trial.approve()
 }

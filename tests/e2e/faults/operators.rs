@@ -10,7 +10,7 @@ use crate::faults::trial::{LIMIT, Trial};
 
 /// F15. The operator stands still, another one takes over, and the first one comes back. The first one ends, and the other one
 /// goes on.
-pub fn two_at_once(trial: &mut Trial<'_>) -> Result<String> {
+pub fn two_at_once(trial: &mut Trial<'_>) -> Result<()> {
     trial.change()?;
     trial.begun()?;
     trial.operator.process().signal(Signal::STOP)?;
@@ -25,5 +25,5 @@ pub fn two_at_once(trial: &mut Trial<'_>) -> Result<String> {
         ensure!(!first.process().is_running(), "it still runs");
         Ok(())
     })?;
-    Ok("the other one has gone on, and the first one has ended".to_owned())
+    Ok(())
 }

@@ -29,28 +29,28 @@ fn take_back() -> String {
 }
 
 /// F23. Somebody has edited the manifest of a scheduler. No machine begins, and the message names the file.
-pub fn manifest_is_edited(trial: &mut Trial<'_>) -> Result<String> {
+pub fn manifest_is_edited(trial: &mut Trial<'_>) -> Result<()> {
     by_hand(trial, &edit_manifest(), MANIFEST, &take_back())
 }
 
 /// F24. A backup copy of a manifest lies beside it. No machine begins before it is gone, and the message names the file.
-pub fn backup_is_left(trial: &mut Trial<'_>) -> Result<String> {
+pub fn backup_is_left(trial: &mut Trial<'_>) -> Result<()> {
     let backup = format!("{MANIFEST}.bak");
     let copy = format!("cp -a {MANIFEST} {backup}");
     by_hand(trial, &copy, &backup, &format!("rm {backup}"))
 }
 
 /// Changes this file on a machine with one script, and reverts that with another one. No machine may be changed in between.
-fn by_hand(trial: &mut Trial<'_>, edit: &str, file: &str, back: &str) -> Result<String> {
+fn by_hand(trial: &mut Trial<'_>, edit: &str, file: &str, back: &str) -> Result<()> {
     let machine = Arc::clone(&trial.machines[1]);
     machine.shell_output(edit)?;
     wait_drift(&trial.cluster, &json!([file]))?;
     trial.change()?;
-    let seen = trial.wait_said("Held", &[machine.name(), file])?;
+    trial.wait_for("Held", &[machine.name(), file])?;
     let changed = trial.changed()?;
     ensure!(changed.is_empty(), "{changed:?}");
     machine.shell_output(back)?;
-    Ok(seen)
+    Ok(())
 }
 
 /// Waits until the status lists these edited files for the second machine.
@@ -65,22 +65,21 @@ fn wait_drift(cluster: &Cluster<'_>, files: &Value) -> Result<()> {
 
 /// F25. Another tool stops halfway through writing the manifest of a scheduler. No machine begins, the file stays, and the
 /// message names it.
-pub fn manifest_is_half_written(trial: &mut Trial<'_>) -> Result<String> {
+pub fn manifest_is_half_written(trial: &mut Trial<'_>) -> Result<()> {
     let machine = Arc::clone(&trial.machines[1]);
     let path = machine.file(MANIFEST);
     let whole = fs::read(&path)?;
     let half = &whole[..whole.len() / 2];
     fs::write(&path, half)?;
     wait_drift(&trial.cluster, &json!([MANIFEST]))?;
-    let seen = trial.check_held(&[machine.name(), MANIFEST])?;
+    trial.check_held(&[machine.name(), MANIFEST])?;
     ensure!(fs::read(&path)? == half, "the manifest was replaced");
     fs::write(&path, &whole)?;
-    wait_drift(&trial.cluster, &Value::Null)?;
-    Ok(seen)
+    wait_drift(&trial.cluster, &Value::Null)
 }
 
 /// F57. The ControlPlane is deleted while a machine is being changed, and made again. The agent ends the change by itself.
-pub fn control_plane_is_deleted(trial: &mut Trial<'_>) -> Result<String> {
+pub fn control_plane_is_deleted(trial: &mut Trial<'_>) -> Result<()> {
     trial.change()?;
     let machine = trial.begun()?;
     let (stage, name) = (trial.cluster.stage, &trial.cluster.name);
@@ -98,11 +97,7 @@ pub fn control_plane_is_deleted(trial: &mut Trial<'_>) -> Result<String> {
         "spec": object["spec"],
     }))?;
     take_over(&trial.cluster)?;
-    trial.approve()?;
-    let name = machine.name();
-    Ok(format!(
-        "{name} has ended it; the others followed once the ControlPlane was there again"
-    ))
+    trial.approve()
 }
 
 /// Makes a ControlPlane the owner of what an earlier one of the same name has left behind, as docs/deleting.md says.

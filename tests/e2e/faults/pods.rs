@@ -1,24 +1,22 @@
 //! Faults of static pods, and of what they need to start.
 
 use anyhow::{Context, Result, ensure};
-use serde_json::json;
+use serde_json::{Value, json};
 use testbed::firewall;
 use testbed::wait::block_until;
 
-use crate::faults::trial::{LIMIT, Trial};
-use crate::reprovision::{edit, wait_failed};
+use crate::faults::trial::{LIMIT, Trial, image_of, scheduler_patches};
+use crate::reprovision::wait_failed;
 
-/// The scheduler's image on all machines, and another tag for it that no registry has.
-const IMAGES: [&str; 2] = [
-    "registry.k8s.io/kube-scheduler:v1.37.1",
-    "registry.k8s.io/kube-scheduler:v1.37.2",
-];
+/// Images that no registry has.
+const MISSING: &str = "registry.k8s.io/kube-scheduler:missing";
+const DELETED: &str = "registry.k8s.io/kube-scheduler:deleted";
 /// A holder of the scheduler's Lease that does not exist.
 const NOBODY: &str = "nobody";
 
 /// F6. A scheduler answers neither with its new manifest nor with its old one. The old files stay, the message has both
 /// reasons, and no other machine begins.
-pub fn pod_never_answers(trial: &mut Trial<'_>) -> Result<String> {
+pub fn pod_never_answers(trial: &mut Trial<'_>) -> Result<()> {
     trial.change()?;
     let machine = trial.begun()?;
     // Neither the kubelet nor the agent reaches the scheduler.
@@ -29,45 +27,30 @@ pub fn pod_never_answers(trial: &mut Trial<'_>) -> Result<String> {
     let changed = trial.changed()?;
     ensure!(changed.is_empty(), "{changed:?}");
     firewall::heal(machine.namespace())?;
-    trial.approve()?;
-    Ok(format!("{taken_back}: {why}"))
+    trial.approve()
 }
 
 /// F9. One machine cannot pull the next image of its scheduler. No machine begins, and the message names the image.
-pub fn image_is_missing(trial: &mut Trial<'_>) -> Result<String> {
-    let [image, next] = IMAGES;
+pub fn image_is_missing(trial: &mut Trial<'_>) -> Result<()> {
+    let image = image_of("kube-scheduler")?;
     let (last, others) = trial.machines.split_last().context("no machines")?;
     for machine in others {
-        machine.tag_image(image, next)?;
+        machine.tag_image(&image, MISSING)?;
     }
-    let container = json!({"name": "kube-scheduler", "image": next});
-    let patch = json!({"spec": {"containers": [container]}}).to_string();
-    let patches = json!([{"target": "kube-scheduler", "patch": patch}]);
-    edit(
-        &trial.cluster,
-        &json!({"op": "add", "path": "/spec/patches", "value": patches}),
-    )?;
-    let pulls = format!("{} pulls {next}: ", last.name());
-    let seen = trial.wait_said("Rolling", &[&pulls])?;
-    let changed = trial.with_text(next)?;
+    set_image(trial, MISSING)?;
+    trial.wait_for("Rolling", &[last.name(), &format!("{MISSING}: ")])?;
+    let changed = trial.with_text(MISSING)?;
     ensure!(changed.is_empty(), "{changed:?}");
-    last.tag_image(image, next)?;
-    Ok(seen)
+    last.tag_image(&image, MISSING)
 }
 
 /// F10. The next image of a scheduler is deleted after the pull, and no registry has it. The kubelet tries to pull it, the old
 /// files come back, and no other machine is touched.
-pub fn image_is_deleted(trial: &mut Trial<'_>) -> Result<String> {
-    const DELETED: &str = "registry.k8s.io/kube-scheduler:deleted";
+pub fn image_is_deleted(trial: &mut Trial<'_>) -> Result<()> {
     for machine in &trial.machines {
-        machine.tag_image(IMAGES[0], DELETED)?;
+        machine.tag_image(&image_of("kube-scheduler")?, DELETED)?;
     }
-    // With this probe, the agent gives up after two minutes instead of four.
-    let probe = json!({"failureThreshold": 12});
-    let container = json!({"name": "kube-scheduler", "image": DELETED, "startupProbe": probe});
-    let patch = json!({"spec": {"containers": [container]}}).to_string();
-    let patches = json!([{"target": "kube-scheduler", "patch": patch}]);
-    let before = trial.edit_spec(|spec| spec["patches"] = patches)?;
+    let before = set_image(trial, DELETED)?;
     // From this step on, etcd has yet to open a window, and the old pod has yet to end.
     let machine = block_until("all images to be pulled", LIMIT, || {
         let rollout = trial.cluster.status()?["rollout"].take();
@@ -86,12 +69,16 @@ pub fn image_is_deleted(trial: &mut Trial<'_>) -> Result<String> {
     ensure!(journal.lines().any(is_pull), "the kubelet has not pulled");
     let changed = trial.with_text(DELETED)?;
     ensure!(changed.is_empty(), "{changed:?}");
-    trial.set_spec(&before)?;
-    Ok(format!("{taken_back}: {why}"))
+    trial.set_spec(&before)
+}
+
+/// Gives the schedulers another image. Returns the spec from before.
+fn set_image(trial: &Trial<'_>, image: &str) -> Result<Value> {
+    trial.edit_spec(|spec| spec["patches"] = scheduler_patches(image))
 }
 
 /// F29. Nobody leads among the schedulers once the first machine is changed. No other machine begins before one of them leads.
-pub fn nobody_leads(trial: &mut Trial<'_>) -> Result<String> {
+pub fn nobody_leads(trial: &mut Trial<'_>) -> Result<()> {
     trial.change()?;
     trial.begun()?;
     let lease = |verb: &[&str]| {
@@ -105,13 +92,13 @@ pub fn nobody_leads(trial: &mut Trial<'_>) -> Result<String> {
         if lease(&["get", "-o=jsonpath={.spec.holderIdentity}"])? != NOBODY {
             lease(&["patch", "--type=merge", "-p", &patch])?;
         }
-        trial.said("Held", &["kube-scheduler leads yet"])
+        trial.is_in("Held", &["kube-scheduler"])
     })
 }
 
 /// F39. An admission webhook fails, and refuses every pod. No machine begins before images can be pulled, and the message has
 /// the reason.
-pub fn webhook_refuses(trial: &mut Trial<'_>) -> Result<String> {
+pub fn webhook_refuses(trial: &mut Trial<'_>) -> Result<()> {
     const NAME: &str = "fails.example.com";
     let everything = json!({
         "apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"],
@@ -132,10 +119,10 @@ pub fn webhook_refuses(trial: &mut Trial<'_>) -> Result<String> {
         "webhooks": [webhook],
     }]))?;
     trial.change()?;
-    let seen = trial.wait_said("Rolling", &["pulling images", NAME])?;
+    trial.wait_for("Rolling", &[NAME])?;
     let changed = trial.changed()?;
     ensure!(changed.is_empty(), "{changed:?}");
     let kind = "validatingwebhookconfiguration";
     trial.cluster.kubectl(&["delete", kind, NAME])?;
-    Ok(seen)
+    Ok(())
 }

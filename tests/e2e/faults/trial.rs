@@ -16,13 +16,27 @@ use testbed::wait::block_until;
 use crate::cluster::{Cluster, soon};
 use crate::in_place;
 use crate::journal::{is_at_work, last_change};
+use crate::membership::patch;
 use crate::reprovision::{approve, edit, hash_to_approve, wait_idle};
-use crate::stage::MachineStage;
+use crate::stage::{MachineStage, SEED_LIMIT, version};
 
 /// Longest wait for a change of three machines, one after another.
-pub const LIMIT: Duration = Duration::from_secs(20 * 60);
+pub const LIMIT: Duration = Duration::from_secs(10 * 60);
 /// Names of the operator's replicas.
 const REPLICAS: [&str; 2] = ["seedbed-0", "seedbed-1"];
+
+/// The image of a program of Kubernetes that all machines have.
+pub fn image_of(program: &str) -> Result<String> {
+    Ok(format!("registry.k8s.io/{program}:{}", version()?))
+}
+
+/// `spec.patches` for schedulers with this image. With their probe, an agent gives up after two minutes instead of four.
+pub fn scheduler_patches(image: &str) -> Value {
+    let probe = json!({"failureThreshold": 12});
+    let container = json!({"name": "kube-scheduler", "image": image, "startupProbe": probe});
+    let patch = json!({"spec": {"containers": [container]}}).to_string();
+    json!([{"target": "kube-scheduler", "patch": patch}])
+}
 
 /// A control plane of three machines with agents, which change in place, and its operator.
 pub struct Trial<'a> {
@@ -31,8 +45,8 @@ pub struct Trial<'a> {
     pub operator: Replica,
     /// IDs of etcd's members, which must not change.
     members: BTreeSet<String>,
-    /// The newest argument of the schedulers.
-    argument: String,
+    /// The newest argument of the schedulers: `--name=value`.
+    pub argument: String,
     /// How often [`Trial::change`] was called.
     changes: u32,
 }
@@ -43,9 +57,10 @@ impl<'a> Trial<'a> {
         let (cluster, machines) = in_place::begin(stage, name)?;
         // Machines may be off for a while, and must not be replaced.
         let etcd = json!({"nodeLoss": {"timeout": "1h"}});
-        edit(
+        let patches = scheduler_patches(&image_of("kube-scheduler")?);
+        patch(
             &cluster,
-            &json!({"op": "add", "path": "/spec/etcd", "value": etcd}),
+            &json!({"spec": {"etcd": etcd, "patches": patches}}),
         )?;
         wait_idle(&cluster, LIMIT)?;
         Ok(Self {
@@ -70,13 +85,9 @@ impl<'a> Trial<'a> {
     pub fn change(&mut self) -> Result<()> {
         self.changes += 1;
         let burst = 100 + self.changes;
-        self.set_argument("kube-api-burst", &burst.to_string())
-    }
-
-    /// Makes this the schedulers' only extra argument.
-    pub fn set_argument(&mut self, name: &str, value: &str) -> Result<()> {
-        self.argument = format!("--{name}={value}");
-        let scheduler = json!({"extraArgs": [{"name": name, "value": value}]});
+        self.argument = format!("--kube-api-burst={burst}");
+        let scheduler =
+            json!({"extraArgs": [{"name": "kube-api-burst", "value": burst.to_string()}]});
         edit(
             &self.cluster,
             &json!({"op": "add", "path": "/spec/scheduler", "value": scheduler}),
@@ -102,22 +113,16 @@ impl<'a> Trial<'a> {
         Ok(self.cluster.stage.get("controlplane", &self.cluster.name)?["spec"].take())
     }
 
-    /// Checks that a change is held with these texts before its first machine, and takes it back, which saves a rollout.
-    /// Returns the message.
-    pub fn check_held(&mut self, texts: &[&str]) -> Result<String> {
+    /// Checks that a change is held with these names before its first machine, and takes it back, which saves a rollout.
+    pub fn check_held(&mut self, names: &[&str]) -> Result<()> {
         let (spec, argument) = (self.spec()?, self.argument.clone());
         self.change()?;
-        let seen = self.wait_said("Held", texts)?;
+        self.wait_for("Held", names)?;
         let changed = self.changed()?;
         ensure!(changed.is_empty(), "{changed:?}");
         self.set_spec(&spec)?;
         self.argument = argument;
-        Ok(seen)
-    }
-
-    /// The newest argument of the schedulers: `--name=value`.
-    pub fn argument(&self) -> &str {
-        &self.argument
+        Ok(())
     }
 
     /// Names of the machines with the newest argument, in order.
@@ -160,19 +165,19 @@ impl<'a> Trial<'a> {
         Ok(())
     }
 
-    /// The rollout's message. Fails unless the rollout is in this phase, and the message has all these texts.
-    pub fn said(&self, phase: &str, texts: &[&str]) -> Result<String> {
+    /// Fails unless the rollout is in this phase, and its message has all these names: of machines, files or objects.
+    pub fn is_in(&self, phase: &str, names: &[&str]) -> Result<()> {
         let rollout = self.cluster.status()?["rollout"].take();
         let message = rollout["message"].as_str().unwrap_or_default();
-        let has_all = texts.iter().all(|text| message.contains(text));
-        ensure!(rollout["phase"] == phase && has_all, "{rollout:#}");
-        Ok(message.to_owned())
+        let has_all = names.iter().all(|name| message.contains(name));
+        ensure!(rollout["phase"] == phase && has_all, "{rollout}");
+        Ok(())
     }
 
-    /// Like [`Trial::said`], but waits for it.
-    pub fn wait_said(&self, phase: &str, texts: &[&str]) -> Result<String> {
-        let what = format!("a rollout that is {phase} and says {texts:?}");
-        block_until(&what, LIMIT, || self.said(phase, texts))
+    /// Like [`Trial::is_in`], but waits for it.
+    pub fn wait_for(&self, phase: &str, names: &[&str]) -> Result<()> {
+        let what = format!("a rollout that is {phase} and names {names:?}");
+        block_until(&what, 2 * SEED_LIMIT, || self.is_in(phase, names))
     }
 
     /// Waits until a condition of the ControlPlane is false.
