@@ -10,13 +10,14 @@ use serde_json::{Value, json};
 use testbed::by_kubeadm;
 
 use crate::journey;
-use crate::site::{Site, Steps, on_servers};
+use crate::site::{PLANS, Site, Steps, on_servers};
 use crate::stage::version;
+
+pub use self::upgrade::upgrade_after_adoption;
 
 const LOOK: &str = "seedbed adopt ubuntu@10.0.0.11 >cluster.yaml";
 const ADOPT: &str = "seedbed adopt -f cluster.yaml --yes";
 const PLAN: &str = "seedbed plan prod -n clusters";
-const PLANS: &str = "seedbed plan prod -n clusters && seedbed plan prod-workers -n clusters";
 const ADMIN: &str = "kubectl --kubeconfig admin.conf";
 
 const THREE_SERVERS: Steps = steps![
@@ -43,7 +44,11 @@ fn journey() {
 }
 
 /// Of four servers, so many get the control plane, and the next one is a worker.
-fn on_cluster(serving: usize, version: &str, test: impl FnOnce(&Site) -> Result<()>) -> Result<()> {
+pub fn on_cluster(
+    serving: usize,
+    version: &str,
+    test: impl FnOnce(&Site) -> Result<()>,
+) -> Result<()> {
     on_servers(4, "", |site| {
         let _balancer = by_kubeadm::cluster(site.state, &site.servers, [serving, 1], version)?;
         test(site)

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use serde_json::json;
 use testbed::machine::Machine;
 
@@ -28,12 +28,4 @@ pub(super) fn started(machines: &[Arc<Machine>]) -> Result<Vec<String>> {
         "kubelet",
     ];
     machines.iter().map(|machine| machine.exec(&show)).collect()
-}
-
-pub(super) fn check_nothing_is_left(machines: &[Arc<Machine>]) -> Result<()> {
-    for machine in machines {
-        let is_there = machine.file(CALL).exists();
-        ensure!(!is_there, "{} has {CALL}", machine.name());
-    }
-    Ok(())
 }

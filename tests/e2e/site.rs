@@ -16,6 +16,7 @@ use crate::journey::Step;
 use crate::stage::{MACHINES_LIMIT, tell};
 
 pub const UP: &str = "seedbed up -f cluster.yaml";
+pub const PLANS: &str = "seedbed plan prod -n clusters && seedbed plan prod-workers -n clusters";
 pub const KUBECONFIG: &str = "/root/prod.seedbed/kubeconfig";
 /// The objects of `init`'s manifest, as kubectl names them.
 pub const CONTROL_PLANE: &str = "controlplanes.seedbed.dev/prod";
@@ -148,6 +149,15 @@ impl Site<'_> {
             objects
                 .iter()
                 .try_for_each(|object| check_up_to_date(&self.get(object)?))
+        })
+    }
+
+    /// Waits until three servers and a worker run this release of the kubelet, and `plan` has nothing left to do.
+    pub fn awaits_kubelets(&self, version: &str) -> Result<()> {
+        block_until("the upgrade", 2 * MACHINES_LIMIT, || {
+            let found = self.run("kubectl get nodes -o jsonpath={..nodeInfo.kubeletVersion}")?;
+            ensure!(found == [version; 4].join(" "), "{found}");
+            self.run(PLANS).map(drop)
         })
     }
 

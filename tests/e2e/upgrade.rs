@@ -8,12 +8,11 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use testbed::agent::{self, bring_image};
-use testbed::build::{self, Component, OLDER_RELEASES};
+use testbed::build::{self, OLDER_RELEASES, PREVIOUS_RELEASE};
 use testbed::clients::{Changes, Load, SOME};
 use testbed::machine::Machine;
 use testbed::mirror::Mirror;
 use testbed::rootfs::{self, Software};
-use testbed::stage::NAMESPACE;
 use testbed::wait::{Hopeless, block_until};
 
 use crate::cluster::{Cluster, soon};
@@ -22,8 +21,6 @@ use crate::reprovision::{boot, edit, give_back, wait_idle};
 use crate::stage::{self, MACHINES_LIMIT, MachineStage, tell};
 use crate::{kills, pods};
 
-/// The release before the upgrade. Its programs take many minutes to build.
-const OLD: &str = "1.36.8";
 const NEW: &str = "v1.37.1";
 /// Longest wait for two changes of three machines, one after another, during which the operator may be killed several times.
 const LIMIT: Duration = Duration::from_secs(40 * 60);
@@ -45,11 +42,6 @@ const ALL_STEPS: [[&str; 2]; 10] = [
 ];
 
 #[test]
-fn a_minor_release_reaches_machines_that_run() {
-    stage::run_alone(|stage| kills::with_an_operator(stage, "minor", in_place));
-}
-
-#[test]
 fn every_minor_release_on_the_way_reaches_machines_that_run() {
     stage::run_alone(|stage| {
         // Built first, because machines that run would slow this down.
@@ -64,67 +56,15 @@ fn every_minor_release_on_the_way_reaches_machines_that_run() {
 fn a_minor_release_reaches_machines_that_are_imaged_anew() {
     stage::run_alone(|stage| {
         // Built first, because the operator is killed for some minutes only.
-        rootfs::prepare(&Software::of_release(OLD)?)?;
+        rootfs::prepare(&Software::of_release(PREVIOUS_RELEASE)?)?;
         kills::with_an_operator(stage, "imaged", imaged)
     });
-}
-
-fn in_place(stage: &MachineStage) -> Result<()> {
-    let mirror = start_mirror(stage)?;
-    let (cluster, machines) = older(stage, "minor", OLD, |spec| {
-        spec["agent"] = agent::enabled();
-        spec["rollout"] = json!({"strategy": "InPlace"});
-        spec["kubelet"]["source"] = json!({"url": {"template": mirror.template()}});
-    })?;
-    for machine in &machines {
-        bring_image(&stage.state, machine)?;
-        mirror.trust(machine)?;
-    }
-    bring_release(stage, &machines, &Software::built()?)?;
-    stage.wait_for_condition(&cluster.name, "AgentsConnected", MACHINES_LIMIT)?;
-    wait_idle(&cluster, LIMIT)?;
-    let members = cluster.member_ids()?;
-
-    let load = cluster.load(&SOME)?;
-    tell(&cluster.name, "the upgrade begins");
-    upgrade(&cluster)?;
-    wait_kubelets(&cluster, load, 1)?;
-    for machine in &machines {
-        let answer = cluster.kubectl_at(machine, &["get", "--raw=/version"])?;
-        let wanted = format!("\"gitVersion\": \"{NEW}\"");
-        ensure!(answer.contains(&wanted), "{}: {answer}", machine.name());
-    }
-    // Each visit of a machine is an event.
-    let events = [
-        "-n",
-        NAMESPACE,
-        "get",
-        "events",
-        "--field-selector=reason=FilesReplaced",
-    ];
-    let events = stage.kubectl(&[&events[..], &["-o=custom-columns=:message"]].concat())?;
-    let visits: Vec<&str> = events
-        .lines()
-        .filter(|line| line.contains("restarts"))
-        .collect();
-    let has_all = |visit: &&str| {
-        ["etcd.yaml", "kube-apiserver.yaml", NEW]
-            .iter()
-            .all(|part| visit.contains(part))
-    };
-    ensure!(
-        visits.iter().copied().filter(has_all).count() == 3,
-        "{visits:#?}"
-    );
-    let now = cluster.member_ids()?;
-    ensure!(now == members, "before: {members:?}, now: {now:?}");
-    check_addons(&cluster)
 }
 
 fn through_all_releases(stage: &MachineStage) -> Result<()> {
     let operator = stage.operator("seedbed-0")?;
     let [first, between @ ..] = OLDER_RELEASES;
-    let mirror = start_mirror(stage)?;
+    let mirror = Mirror::start(stage, &build::kubelet()?)?;
     let (cluster, machines) = older(stage, "all-minors", first, |spec| {
         spec["agent"] = agent::enabled();
         spec["rollout"] = json!({"strategy": "InPlace"});
@@ -166,8 +106,7 @@ fn upgrade_from(cluster: &Cluster<'_>, machines: &[Arc<Machine>]) -> Result<()> 
         Ok(())
     })?;
     ensure!(steps == ALL_STEPS, "{steps:#?}");
-    // Three releases of Kubernetes.
-    wait_kubelets(cluster, load, 3)?;
+    wait_kubelets(cluster, load)?;
     let now = cluster.member_ids()?;
     ensure!(now == members, "before: {members:?}, now: {now:?}");
     check_addons(cluster)
@@ -210,17 +149,13 @@ fn bring_release(
     Ok(fs::remove_file(&archive)?)
 }
 
-/// Starts a mirror with the kubelet of [`NEW`].
-fn start_mirror(stage: &MachineStage) -> Result<Mirror> {
-    Mirror::start(stage, &build::program(Component::Kubelet, "kubelet")?)
-}
-
 /// Waits until all kubelets run [`NEW`]. Each old kubelet's static pods have to end with it.
-fn wait_kubelets(cluster: &Cluster<'_>, load: Load, rollouts: usize) -> Result<()> {
+fn wait_kubelets(cluster: &Cluster<'_>, load: Load) -> Result<()> {
     wait_idle(cluster, LIMIT)?;
     let seen = load.end()?;
     tell(&cluster.name, &format!("all kubelets run {NEW}: {seen:?}"));
-    seen.check_nothing_failed(Changes::rollouts(rollouts))?;
+    // Three releases of Kubernetes.
+    seen.check_nothing_failed(Changes::rollouts(3))?;
     check_kubelets(cluster, NEW)?;
     // etcd would fail again and again if an old one still had its port and its data.
     let restarts = "-o=jsonpath={.items[*].status.containerStatuses[*].restartCount}";
@@ -234,7 +169,7 @@ fn wait_kubelets(cluster: &Cluster<'_>, load: Load, rollouts: usize) -> Result<(
 }
 
 fn imaged(stage: &MachineStage) -> Result<()> {
-    let (cluster, _) = older(stage, "imaged", OLD, |spec| {
+    let (cluster, _) = older(stage, "imaged", PREVIOUS_RELEASE, |spec| {
         spec["rollout"] = json!({"strategy": "Reprovision"});
     })?;
     wait_idle(&cluster, LIMIT)?;

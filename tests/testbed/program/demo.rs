@@ -56,7 +56,7 @@ impl Story {
         }
         build::ensure(Component::Kubelet)?;
         object["spec"]["kubelet"]["source"] = images::kubelet::source();
-        let [.., older] = build::OLDER_RELEASES;
+        let older = build::PREVIOUS_RELEASE;
         let version = std::mem::replace(&mut object["spec"]["version"], json!(format!("v{older}")));
         Ok(Self {
             object,

@@ -13,7 +13,7 @@ mod releases;
 
 pub use ready_made::{Offer, Source, first_available, prefer_ready_made};
 pub use releases::{
-    NEXT_CONTAINERD, OLDER_RELEASES, containerd_of, kubeadm_of, kubelet_called, of_release,
+    NEXT_CONTAINERD, OLDER_RELEASES, PREVIOUS_RELEASE, containerd_of, kubeadm_of, of_release,
 };
 
 /// Binaries that are built from a Go module under `tests/testbed/go/`.

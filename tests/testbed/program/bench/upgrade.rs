@@ -33,7 +33,7 @@ const NAME: &str = "upgrade";
 
 /// Measures both, one after the other.
 pub fn measure(stage: &Stage, report: &mut Report) -> Result<()> {
-    let [.., old] = build::OLDER_RELEASES;
+    let old = build::PREVIOUS_RELEASE;
     let upgrade = Upgrade {
         from: format!("v{old}"),
         software: rootfs::prepare(&Software::of_release(old)?)?,

@@ -9,7 +9,9 @@ use super::super::{cache, progress};
 use super::{Component, go_build, source};
 
 /// The newest available patch release of each older minor release.
-pub const OLDER_RELEASES: [&str; 3] = ["1.34.12", "1.35.12", "1.36.8"];
+pub const OLDER_RELEASES: [&str; 3] = ["1.34.12", "1.35.12", PREVIOUS_RELEASE];
+/// The one from which a minor upgrade leads to the testbed's own release.
+pub const PREVIOUS_RELEASE: &str = "1.36.8";
 
 /// The patch release after the testbed's own containerd.
 pub const NEXT_CONTAINERD: &str = "2.3.5";
@@ -36,21 +38,6 @@ pub fn kubeadm_of(version: &str) -> Result<PathBuf> {
     let _lock = cache::lock(&folder.join("lock"), &format!("build kubeadm {version}"))?;
     let package = "k8s.io/kubernetes/cmd/kubeadm";
     build(&folder, version, "kubeadm-alone", package)
-}
-
-/// The path of the testbed's own kubelet, linked to call itself another release. That takes a minute, not a quarter of an hour.
-pub fn kubelet_called(version: &str) -> Result<PathBuf> {
-    let (folder, kubelet) = (folder_of(version)?, Component::Kubelet);
-    let _lock = cache::lock(&folder.join("lock"), &format!("link kubelet {version}"))?;
-    let built = folder.join(format!("kubelet-of-{}", kubelet.version()?));
-    if !built.exists() {
-        let fresh = folder.join("new");
-        let mut go = go_build(&kubelet.source(), &kubelet.linker_flags(version)?, &fresh);
-        go.args(kubelet.binaries().iter().map(|(_, package)| package));
-        progress::run("link a kubelet", &go, &folder.join("build.log"))?;
-        std::fs::rename(&fresh, &built)?;
-    }
-    Ok(built)
 }
 
 /// The path of an archive with any release of containerd, packed as its makers do.

@@ -1,0 +1,67 @@
+//! Clusters that an earlier Seedbed or kubeadm has made, with the previous minor release of Kubernetes.
+
+mod endpoint;
+mod upgrade;
+
+use std::fs;
+use std::process::Command;
+
+use anyhow::Result;
+use testbed::build::{self, PREVIOUS_RELEASE};
+use testbed::rootfs::{self, Software};
+use testbed::{checkout, progress};
+
+use crate::site::{Site, Steps, on_servers};
+use crate::workloads::{is_healthy, start_application};
+use crate::{adopted, journey};
+
+const OF_AN_EARLIER_SEEDBED: Steps = steps![
+    endpoint::growth,
+    endpoint::dead_founder,
+    upgrade::minor_upgrade,
+    upgrade::restore_with_old_files,
+    endpoint::wrong_endpoint,
+    // The steps above need the virtual IP, which this one removes.
+    endpoint::node_local_endpoint,
+];
+const OF_KUBEADM: Steps = steps![adopted::upgrade_after_adoption];
+
+#[test]
+fn journey() {
+    journey::run(&[
+        (OF_AN_EARLIER_SEEDBED, |steps| {
+            on_servers(4, "10.0.0.10", |site| {
+                found_on_one_server(site)?;
+                if !steps.begin_with("growth") {
+                    endpoint::growth(site)?;
+                    is_healthy(site)?;
+                }
+                steps.run(|step| step(site).and_then(|()| is_healthy(site)))
+            })
+        }),
+        (OF_KUBEADM, |steps| {
+            adopted::on_cluster(3, &format!("v{PREVIOUS_RELEASE}"), |site| {
+                steps.run(|step| step(site))
+            })
+        }),
+    ]);
+}
+
+/// With the build of format 3, which cannot change an endpoint.
+fn found_on_one_server(site: &Site) -> Result<()> {
+    let mut build = Command::new(checkout().join("tests/formats/build.sh"));
+    let earlier = format!("{}/seedbed", progress::output(build.arg("3"))?.trim());
+    fs::copy(earlier, site.servers.laptop.file("/root/earlier"))?;
+    let images = site.state.join("older.tar");
+    rootfs::write_images(&Software::of_release(PREVIOUS_RELEASE)?, &images)?;
+    let kubelet = build::of_release("kubelet", PREVIOUS_RELEASE)?;
+    for server in &site.servers.servers {
+        fs::copy(&images, server.file("/srv/older.tar"))?;
+        fs::copy(&kubelet, server.file("/usr/bin/kubelet"))?;
+    }
+    site.run(&format!(
+        "./earlier init ubuntu@10.0.0.11 --worker ubuntu@10.0.0.14 >cluster.yaml && fit-to-testbed cluster.yaml && \
+         sed -i 's/^  version: .*/  version: v{PREVIOUS_RELEASE}/' cluster.yaml && ./earlier up -f cluster.yaml"
+    ))?;
+    start_application(site)
+}

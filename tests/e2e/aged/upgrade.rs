@@ -1,0 +1,102 @@
+//! A cluster upgrades itself to the next minor release, and keeps it through a restore.
+
+use anyhow::{Result, ensure};
+use serde_json::json;
+use testbed::build::PREVIOUS_RELEASE;
+use testbed::clients::{Changes, SOME};
+use testbed::images;
+use testbed::machine::Machine;
+use testbed::wait::block_until;
+
+use crate::cluster::soon;
+use crate::kubelet::CALL;
+use crate::minimal::VERSION;
+use crate::rescue;
+use crate::site::{CONTROL_PLANE, Site};
+use crate::stage::{MACHINES_LIMIT, tell};
+use crate::workloads::{members, without_failed_calls};
+
+/// One visit gives a server its new kubelet and its new static pods.
+pub fn minor_upgrade(site: &Site) -> Result<()> {
+    let (etcd, containers) = (
+        members(site)?,
+        of_pods(site, "tier=control-plane", "containerID")?,
+    );
+    let load = site.load(&SOME)?;
+    without_failed_calls(site, || upgrade(site))?;
+    load.end()?.check_nothing_failed(Changes::rollouts(1))?;
+    ensure!(members(site)? == etcd, "etcd has other members");
+    soon(|| {
+        let now = of_pods(site, "tier=control-plane", "containerID")?;
+        ensure!(
+            !containers.split(' ').any(|id| now.contains(id)),
+            "a static pod has outlived its kubelet"
+        );
+        // etcd would fail again and again if an old one still had its port and its data.
+        let restarts = of_pods(site, "component=etcd", "restartCount")?;
+        let is_steady = restarts.split(' ').all(|count| ["0", "1"].contains(&count));
+        ensure!(is_steady, "etcd has restarted: {restarts}");
+        Ok(())
+    })?;
+    for server in &site.servers.servers[..3] {
+        let log = server.journal("seedbed-kubelet")?;
+        ensure!(log.matches("stop kube-apiserver").count() == 1, "{log}");
+    }
+    ensure!(!site.server(4).file(CALL).exists(), "the worker has {CALL}");
+    let events = site.run(
+        "kubectl -n clusters get events --field-selector reason=FilesReplaced -o custom-columns=:message",
+    )?;
+    let parts = ["etcd.yaml", "kube-apiserver.yaml", VERSION];
+    let has_all = |visit: &&str| parts.iter().all(|part| visit.contains(part));
+    ensure!(events.lines().filter(has_all).count() == 3, "{events}");
+    Ok(())
+}
+
+/// The manifest and the state directory are from before the upgrade.
+pub fn restore_with_old_files(site: &Site) -> Result<()> {
+    if site.get(CONTROL_PLANE)?["spec"]["version"] != VERSION {
+        upgrade(site)?;
+    }
+    let older = json!({"spec": {"version": format!("v{PREVIOUS_RELEASE}")}});
+    site.write_manifest("older.yaml", &[("ControlPlane", &older)])?;
+    let lost = &site.servers.servers[..2];
+    lost.iter().try_for_each(Machine::power_off)?;
+    let restore = "seedbed restore -f older.yaml --yes --lost server-1 --lost server-2";
+    tell("aged", &site.run(restore)?);
+    rescue::turn_on_together(lost)?;
+    rescue::is_whole(site, "seedbed status -f older.yaml")?;
+    awaits_release(site)
+}
+
+/// With kubectl. The servers download their kubelets, and the worker takes its own from an image.
+fn upgrade(site: &Site) -> Result<()> {
+    let archive = site.state.join("kubelet.tar");
+    images::kubelet::write(&archive)?;
+    site.server(4).import_images(&archive)?;
+    site.edit(
+        &["NodePool"],
+        &json!({"kubelet": {"source": images::kubelet::source()}}),
+    )?;
+    site.edit(&["ControlPlane"], &json!({"version": VERSION}))?;
+    awaits_release(site)
+}
+
+fn awaits_release(site: &Site) -> Result<()> {
+    site.awaits_kubelets(VERSION)?;
+    block_until("the API servers and the addons", MACHINES_LIMIT, || {
+        site.run(&format!(
+            "set -e; for n in 1 2 3; do kubectl --server https://10.0.0.1$n:6443 get --raw /version | grep {VERSION}; done
+             kubectl -n kube-system get configmap kubeadm-config -o yaml | grep 'kubernetesVersion: {VERSION}'
+             kubectl -n kube-system get daemonset kube-proxy -o wide | grep kube-proxy:{VERSION}
+             kubectl -n kube-system rollout status daemonset/kube-proxy deployment/coredns --timeout 5s"
+        ))
+    })
+    .map(drop)
+}
+
+/// A field of the status of each container in the pods of `kube-system` with this label.
+fn of_pods(site: &Site, label: &str, field: &str) -> Result<String> {
+    site.run(&format!(
+        "kubectl -n kube-system get pods -l {label} -o jsonpath={{..containerStatuses[*].{field}}}"
+    ))
+}
