@@ -8,7 +8,7 @@ use testbed::checkout;
 use testbed::machine::Machine;
 use testbed::wait::block_until;
 
-use crate::site::{Site, on_servers};
+use crate::site::{Site, json_in, on_servers};
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads::{application_works, found};
 
@@ -59,7 +59,7 @@ fn one_command_repairs_a_lost_quorum() -> Result<()> {
                 |step| match step {
                     "lock the machines" => others_see_the_restore(site, &status, &restore),
                     "tell the agents of new certificates" => {
-                        first_finding(site, &status, "Restoring", Some(ADVISED))
+                        first_finding(site, &status, "Restoring", ADVISED)
                     }
                     _ => Ok(()),
                 },
@@ -93,11 +93,12 @@ pub fn commands_of_the_manual() -> Result<[String; 2]> {
         .context("not two commands")
 }
 
-/// Checks the reason of the first finding of a `status` command, and the command that it advises.
-fn first_finding(site: &Site, status: &str, reason: &str, command: Option<&str>) -> Result<()> {
-    let first = &site.json(&format!("{status} -o json"))?["findings"][0];
+/// Checks that a `status` command fails, the reason of its first finding, and what that advises: a command, or else a sentence.
+fn first_finding(site: &Site, status: &str, reason: &str, advice: &str) -> Result<()> {
+    let first = &json_in(&site.fails(&format!("{status} -o json"))?)?["findings"][0];
+    let advised = first["command"].as_str().or(first["advice"].as_str());
     ensure!(
-        first["reason"] == reason && first["command"].as_str() == command,
+        first["reason"] == reason && advised == Some(advice),
         "{first}"
     );
     Ok(())
@@ -149,12 +150,12 @@ pub fn with_only_ssh(site: &Site, work: impl FnOnce() -> Result<()>) -> Result<(
 
 /// While a restore is interrupted that has stopped nothing. A running one would hold the lock on the state directory.
 fn others_see_the_restore(site: &Site, status: &str, restore: &str) -> Result<()> {
-    first_finding(site, status, "LostQuorum", Some(ADVISED))?;
+    first_finding(site, status, "LostQuorum", ADVISED)?;
     first_finding(
         site,
         &format!("flock prod.seedbed {status}"),
         "Restoring",
-        None,
+        "wait for it",
     )?;
     site.refuses(
         &format!("{restore} --state colleague"),

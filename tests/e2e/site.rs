@@ -56,6 +56,12 @@ pub fn commands_of_the_readme() -> Result<[String; 2]> {
     ])
 }
 
+/// The JSON that a command has printed. Notes on standard error come first.
+pub fn json_in(said: &str) -> Result<Value> {
+    let start = said.find("{\n").unwrap_or_default();
+    serde_json::from_str(&said[start..]).with_context(|| said.to_owned())
+}
+
 impl Site<'_> {
     /// The server with this number, from 1.
     pub fn server(&self, number: usize) -> &Machine {
@@ -99,10 +105,7 @@ impl Site<'_> {
 
     /// What a command prints as JSON, whatever its exit code.
     pub fn json(&self, line: &str) -> Result<Value> {
-        let (_, said) = self.attempt(line)?;
-        // Notes on standard error come first.
-        let start = said.find("{\n").unwrap_or_default();
-        serde_json::from_str(&said[start..]).context(said)
+        json_in(&self.attempt(line)?.1)
     }
 
     pub fn get(&self, object: &str) -> Result<Value> {

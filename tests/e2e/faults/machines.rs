@@ -28,7 +28,7 @@ pub fn api_server_is_silent(trial: &mut Trial<'_>) -> Result<()> {
     trial.wait_changed(&*trial.begun()?)?;
     // Longer than the next machine would take to begin.
     std::thread::sleep(Duration::from_secs(20));
-    trial.is_in("Rolling", &[machine.name()])?;
+    trial.is_in("Rolling", &[machine.name(), "to answer after its restart"])?;
     let changed = trial.changed()?;
     ensure!(changed == [machine.name()], "{changed:?}");
     firewall::heal(machine.namespace())

@@ -93,7 +93,8 @@ pub fn nobody_leads(trial: &mut Trial<'_>) -> Result<()> {
             lease(&["patch", "--type=merge", "-p", &patch])?;
         }
         trial.is_in("Held", &["kube-scheduler"])
-    })
+    })?;
+    trial.is_in("Held", &["leads yet"])
 }
 
 /// F39. An admission webhook fails, and refuses every pod. No machine begins before images can be pulled, and the message has
@@ -120,6 +121,7 @@ pub fn webhook_refuses(trial: &mut Trial<'_>) -> Result<()> {
     }]))?;
     trial.change()?;
     trial.wait_for("Rolling", &[NAME])?;
+    trial.is_in("Rolling", &["pulling images"])?;
     let changed = trial.changed()?;
     ensure!(changed.is_empty(), "{changed:?}");
     let kind = "validatingwebhookconfiguration";

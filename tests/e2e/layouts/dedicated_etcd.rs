@@ -46,11 +46,7 @@ pub fn only_etcd(stage: &MachineStage) -> Result<()> {
         let object = stage.get("etcdcluster", STATE)?;
         let rows = object["status"]["machines"].as_array();
         let rows = rows.context("no rows")?;
-        let serves = |row: &Value| {
-            ["etcd", "etcd-peer"]
-                .iter()
-                .all(|name| servers(row).contains(name))
-        };
+        let serves = |row: &Value| servers(row) == ["etcd", "etcd-peer", "seedbed-agent"];
         ensure!(rows.len() == 3 && rows.iter().all(serves), "{rows:#?}");
         Ok(())
     })
