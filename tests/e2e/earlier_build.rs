@@ -30,7 +30,7 @@ fn seedbed_and_its_agents_are_upgraded_while_clients_work() {
     let mut build = Command::new(checkout().join("tests/formats/build.sh"));
     let built = progress::output(build.arg(FORMAT)).expect("the earlier build");
     let built = PathBuf::from(built.trim());
-    stage::run_alone(|stage| {
+    stage::run(|stage| {
         let chart = built.join("chart");
         let earlier = stage
             .release

@@ -26,7 +26,7 @@ const NAME: &str = "reimaged";
 fn etcd_and_then_its_control_plane_are_reimaged_while_clients_write() {
     // Alone, because seven machines run at a time. Three are the control plane's: it cannot have two, and with a single
     // one, the API would be away.
-    stage::run_alone(|stage| kills::with_an_operator(stage, STATE, reimaged));
+    stage::run(|stage| kills::with_an_operator(stage, STATE, reimaged));
 }
 
 fn reimaged(stage: &MachineStage) -> Result<()> {

@@ -29,7 +29,7 @@ const PROGRAMS: [&str; 4] = [
 
 #[test]
 fn a_patch_release_reaches_machines_that_run() {
-    stage::run_alone(|stage| {
+    stage::run(|stage| {
         kills::with_an_operator(stage, "in-place", |stage| {
             let (cluster, machines) = begin(stage, "in-place")?;
             let load = cluster.load(&EVERY_KIND)?;

@@ -61,9 +61,7 @@ pub fn with_an_operator(
     if soak() {
         return seeded(etcd, |seed| dying(stage, etcd, seed, || story(stage)));
     }
-    let operator = stage.operator("seedbed-0")?;
-    story(stage)?;
-    operator.process().stop()
+    stage.with_operator(story)
 }
 
 fn dying(

@@ -63,9 +63,5 @@ fn journey() {
 }
 
 fn with_operator(test: impl FnOnce(&MachineStage) -> Result<()>) -> Result<()> {
-    stage::on_stage(|stage| {
-        let operator = stage.operator("seedbed-0")?;
-        test(stage)?;
-        operator.process().stop()
-    })
+    stage::on_stage(|stage| stage.with_operator(test))
 }

@@ -106,18 +106,3 @@ pub(super) fn annotate(cluster: &Cluster<'_>, machine: &str, annotation: &str) -
     let annotate = ["-n", NAMESPACE, "annotate", "secret", &secret, annotation];
     cluster.stage.kubectl(&annotate).map(drop)
 }
-
-pub(super) fn patch(cluster: &Cluster<'_>, patch: &Value) -> Result<()> {
-    let patch = patch.to_string();
-    let arguments = [
-        "-n",
-        NAMESPACE,
-        "patch",
-        "controlplane",
-        &cluster.name,
-        "--type=merge",
-        "-p",
-        &patch,
-    ];
-    cluster.stage.kubectl(&arguments).map(drop)
-}

@@ -46,7 +46,7 @@ const WORKER: (&str, Ipv4Addr) = ("w-11", Ipv4Addr::new(198, 18, 0, 21));
 
 #[test]
 fn certificates_are_renewed_while_everything_runs() {
-    stage::run_alone(renewed);
+    stage::run(renewed);
 }
 
 fn renewed(stage: &MachineStage) -> Result<()> {

@@ -70,11 +70,6 @@ pub fn run(test: impl FnOnce(&MachineStage) -> Result<()>) {
     on_stage(test).unwrap();
 }
 
-/// The same for a test that lets no request fail. `.config/nextest.toml` must not let it run beside another one.
-pub fn run_alone(test: impl FnOnce(&MachineStage) -> Result<()>) {
-    run(test);
-}
-
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -97,6 +92,20 @@ impl MachineStage {
         machines
             .values()
             .try_for_each(|machine| machine.power_off())
+    }
+
+    /// Merges `spec` into that of an object.
+    pub fn patch(&self, kind: &str, name: &str, spec: &Value) -> Result<()> {
+        let patch = format!("--patch={}", json!({"spec": spec}));
+        self.kubectl(&["-n", NAMESPACE, "patch", kind, name, "--type=merge", &patch])
+            .map(drop)
+    }
+
+    /// Runs a test while an operator runs.
+    pub fn with_operator(&self, test: impl FnOnce(&Self) -> Result<()>) -> Result<()> {
+        let operator = self.operator("seedbed-0")?;
+        test(self)?;
+        operator.process().stop()
     }
 
     /// Switches all machines off, and deletes the objects of earlier clusters.

@@ -43,7 +43,7 @@ const ALL_STEPS: [[&str; 2]; 10] = [
 
 #[test]
 fn every_minor_release_on_the_way_reaches_machines_that_run() {
-    stage::run_alone(|stage| {
+    stage::run(|stage| {
         // Built first, because machines that run would slow this down.
         for release in OLDER_RELEASES {
             build::of_release("kubernetes", release)?;
@@ -54,7 +54,7 @@ fn every_minor_release_on_the_way_reaches_machines_that_run() {
 
 #[test]
 fn a_minor_release_reaches_machines_that_are_imaged_anew() {
-    stage::run_alone(|stage| {
+    stage::run(|stage| {
         // Built first, because the operator is killed for some minutes only.
         rootfs::prepare(&Software::of_release(PREVIOUS_RELEASE)?)?;
         kills::with_an_operator(stage, "imaged", imaged)

@@ -11,7 +11,7 @@ use testbed::mirror::Mirror;
 use testbed::stage::condition_of;
 use testbed::wait::block_until;
 
-use crate::faults::trial::{LIMIT, Trial};
+use crate::faults::trial::{LIMIT, Trial, image_of};
 use crate::kubelet::{set_max_pods, started};
 use crate::membership::leader;
 use crate::reprovision::{edit, wait_failed};
@@ -102,7 +102,7 @@ fn from_mirror(trial: &Trial<'_>, mut url: Value, texts: &[&str]) -> Result<()> 
         machines.map(|machine| machine.exec(&find)).collect()
     };
     let first = (programs()?, started(&trial.machines)?);
-    let (next, pinned) = (next_patch()?, pinned_images(&version()?));
+    let (next, pinned) = (next_patch()?, pinned_images()?);
     trial.edit_spec(|spec| {
         if spec["version"] != next {
             let others = spec["patches"].as_array().cloned().unwrap_or_default();
@@ -121,21 +121,21 @@ fn from_mirror(trial: &Trial<'_>, mut url: Value, texts: &[&str]) -> Result<()> 
 }
 
 /// Patches that keep the present images, so that another patch release restarts no pod, and kubelets are next at once.
-fn pinned_images(version: &str) -> Vec<Value> {
+fn pinned_images() -> Result<Vec<Value>> {
     let pod = |name: &str| {
-        let image = format!("registry.k8s.io/{name}:{version}");
-        json!({"spec": {"containers": [{"name": name, "image": image}]}})
+        anyhow::Ok(json!({"spec": {"containers": [{"name": name, "image": image_of(name)?}]}}))
     };
     let patch = |target: &str, patch: Value| json!({"target": target, "patch": patch.to_string()});
-    let names = [
+    let daemon_set = json!({"spec": {"template": pod("kube-proxy")?}});
+    let mut patches = vec![patch("kubeproxydaemonset", daemon_set)];
+    for name in [
         "kube-apiserver",
         "kube-controller-manager",
         "kube-scheduler",
-    ];
-    let mut patches = Vec::from(names.map(|name| patch(name, pod(name))));
-    let daemon_set = json!({"spec": {"template": pod("kube-proxy")}});
-    patches.push(patch("kubeproxydaemonset", daemon_set));
-    patches
+    ] {
+        patches.push(patch(name, pod(name)?));
+    }
+    Ok(patches)
 }
 
 /// F55. systemd stands still when the kubelet of its machine is to restart. The kubelet keeps its old files and runs on.

@@ -14,9 +14,8 @@ use testbed::stage::condition_of;
 use testbed::wait::block_until;
 
 use crate::cluster::{Cluster, soon};
-use crate::in_place;
 use crate::journal::{is_at_work, last_change};
-use crate::membership::patch;
+use crate::renewal::bring_up_with;
 use crate::reprovision::{approve, edit, hash_to_approve, wait_idle};
 use crate::stage::{MachineStage, SEED_LIMIT, version};
 
@@ -54,14 +53,13 @@ pub struct Trial<'a> {
 impl<'a> Trial<'a> {
     pub fn found(stage: &'a MachineStage, name: &str) -> Result<Self> {
         let operator = stage.operator(REPLICAS[0])?;
-        let (cluster, machines) = in_place::begin(stage, name)?;
-        // Machines may be off for a while, and must not be replaced.
-        let etcd = json!({"nodeLoss": {"timeout": "1h"}});
         let patches = scheduler_patches(&image_of("kube-scheduler")?);
-        patch(
-            &cluster,
-            &json!({"spec": {"etcd": etcd, "patches": patches}}),
-        )?;
+        let (cluster, machines) = bring_up_with(stage, name, |spec| {
+            spec["rollout"] = json!({"strategy": "InPlace"});
+            spec["patches"] = patches;
+            // Machines may be off for a while, and must not be replaced.
+            spec["etcd"]["nodeLoss"] = json!({"timeout": "1h"});
+        })?;
         wait_idle(&cluster, LIMIT)?;
         Ok(Self {
             members: cluster.member_ids()?,

@@ -60,8 +60,9 @@ pub fn new_etcd_argument(stage: &MachineStage) -> Result<()> {
     let with_argument = || anyhow::Ok(processes(&machines)?.concat().matches(&argument).count());
     ensure!(with_argument()? == 0);
     let (before, load) = (members(&machines)?, Cluster::new(stage, NAME).load(&SOME)?);
-    patch(
-        stage,
+    stage.patch(
+        "etcdcluster",
+        STATE,
         &json!({"extraArgs": [{"name": "quota-backend-bytes", "value": QUOTA}]}),
     )?;
     wait_idle(stage)?;
@@ -159,8 +160,9 @@ fn scale(stage: &MachineStage, cluster: &Cluster<'_>) -> Result<()> {
     let secret = format!("{STATE}-etcd-1");
     let give_back = "seedbed.dev/release-requested-";
     stage.kubectl(&["-n", NAMESPACE, "annotate", "secret", &secret, give_back])?;
-    patch(
-        stage,
+    stage.patch(
+        "etcdcluster",
+        STATE,
         &json!({"machines": etcd_cluster(5)?["spec"]["machines"]}),
     )?;
     scale("5")?;
@@ -273,19 +275,4 @@ fn boot(stage: &MachineStage, number: u8, member: &str) -> Result<Arc<Machine>> 
     let machine = boot_as(stage, number, member)?;
     bring_image(&stage.state, &machine)?;
     Ok(machine)
-}
-
-fn patch(stage: &MachineStage, spec: &Value) -> Result<()> {
-    let patch = format!("--patch={}", json!({"spec": spec}));
-    stage
-        .kubectl(&[
-            "-n",
-            NAMESPACE,
-            "patch",
-            "etcdcluster",
-            STATE,
-            "--type=merge",
-            &patch,
-        ])
-        .map(drop)
 }

@@ -12,7 +12,7 @@ use serde_json::json;
 use testbed::machine::Machine;
 use testbed::wait::block_until;
 
-use crate::membership::{boot_as, patch, wait_members, with_machines};
+use crate::membership::{boot_as, wait_members, with_machines};
 use crate::stage::{MACHINES_LIMIT, MachineStage, soak, tell};
 use crate::user_data;
 use crate::{node_pools, renewal, worker};
@@ -41,7 +41,7 @@ pub fn no_ca_keys(stage: &MachineStage) -> Result<()> {
     cluster.wait_ready()?;
 
     let writer = cluster.writer()?;
-    patch(&cluster, &json!({"spec": {"replicas": 3}}))?;
+    stage.patch("controlplane", &cluster.name, &json!({"replicas": 3}))?;
     let second = boot_as(&cluster, 2, "cp-2_1")?;
     let third = boot_as(&cluster, 3, "cp-3_2")?;
     wait_members(&cluster, &["cp-1", "cp-2_1", "cp-3_2"])?;

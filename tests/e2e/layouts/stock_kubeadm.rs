@@ -48,9 +48,11 @@ pub fn kubeadm_joins(stage: &MachineStage) -> Result<()> {
     ensure!(text.contains("spec.machines"), "{text}");
     check_voters(first)?;
 
-    let patch = json!({"spec": {"replicas": 3, "machines": inventory}}).to_string();
-    let patch = ["patch", "controlplane", NAME, "--type=merge", "-p", &patch];
-    stage.kubectl(&[&["-n", NAMESPACE], &patch[..]].concat())?;
+    stage.patch(
+        "controlplane",
+        NAME,
+        &json!({"replicas": 3, "machines": inventory}),
+    )?;
     block_until("the members to be known", MACHINES_LIMIT, || {
         let object = stage.get("etcdcluster", NAME)?;
         let settled = condition_of(&object, "MembershipSettled") == Some("True");

@@ -11,7 +11,7 @@ use testbed::wait::block_until;
 
 use super::NAME;
 use crate::cluster::Cluster;
-use crate::membership::{annotate, boot_as, leader, patch, wait_members};
+use crate::membership::{annotate, boot_as, leader, wait_members};
 use crate::stage::{MACHINES_LIMIT, SEED_LIMIT, machine};
 use crate::{etcd, kills};
 
@@ -21,10 +21,8 @@ pub fn list_machines(cluster: &Cluster, count: u8) -> Result<()> {
     let list = machines.as_array_mut().context("no machines")?;
     let new = (1..=count).skip(list.len()).map(machine);
     list.extend(new.map(|(name, address)| json!({"name": name, "address": address})));
-    patch(
-        cluster,
-        &json!({"spec": {"machines": machines, "etcd": {"nodeLoss": {"timeout": "1m"}}}}),
-    )
+    let spec = json!({"machines": machines, "etcd": {"nodeLoss": {"timeout": "1m"}}});
+    cluster.stage.patch("controlplane", &cluster.name, &spec)
 }
 
 /// Waits for a member that has not started and is not among the `known` slots, and boots its machine with a fresh disk.

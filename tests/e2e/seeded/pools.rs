@@ -255,17 +255,7 @@ fn comes_while_nobody_is_there(cluster: &Cluster<'_>, machine: &Machine) -> Resu
 fn taken_out(stage: &MachineStage, cluster: &Cluster<'_>, workers: &[Arc<Machine>]) -> Result<()> {
     let gone = LISTED[2].0;
     pods::run_protected(cluster, gone)?;
-    let patch = r#"{"spec": {"replicas": 2}}"#;
-    stage.kubectl(&[
-        "-n",
-        NAMESPACE,
-        "patch",
-        "nodepool",
-        "listed",
-        "--type=merge",
-        "-p",
-        patch,
-    ])?;
+    stage.patch("nodepool", "listed", &json!({"replicas": 2}))?;
     let began = Instant::now();
     block_until("the budget to hold the drain", SEED_LIMIT, || {
         let listed = status(stage, "listed")?.to_string();

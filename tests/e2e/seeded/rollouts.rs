@@ -15,7 +15,6 @@ use super::NAME;
 use super::members::{boot_next, list_machines};
 use crate::cluster::Cluster;
 use crate::kills;
-use crate::membership::patch;
 use crate::reprovision::{ARGUMENT, add_argument, check_machines, give_back, wait_idle};
 use crate::stage::{MACHINES_LIMIT, tell};
 
@@ -55,10 +54,8 @@ fn reboot_all(cluster: &Cluster<'_>, machines: &[Arc<Machine>]) -> Result<()> {
 pub fn reimaged(cluster: &Cluster) -> Result<()> {
     kills::with_an_operator(cluster.stage, NAME, |stage| {
         list_machines(cluster, 4)?;
-        patch(
-            cluster,
-            &json!({"spec": {"rollout": {"strategy": "Reprovision"}}}),
-        )?;
+        let spec = json!({"rollout": {"strategy": "Reprovision"}});
+        cluster.stage.patch("controlplane", &cluster.name, &spec)?;
         wait_idle(cluster, MACHINES_LIMIT)?;
         let (load, mut booted) = (cluster.load(&SOME)?, Vec::new());
         add_argument(cluster, ARGUMENT)?;
