@@ -125,7 +125,7 @@ pub fn turn_on_together(lost: &[Machine]) -> Result<()> {
     })
 }
 
-pub fn is_whole(site: &Site, status: &str) -> Result<()> {
+pub fn serves_again(site: &Site, status: &str) -> Result<()> {
     let up_to_date = r#"{.status.conditions[?(@.type=="UpToDate")].status}"#;
     site.awaits(
         &format!("{{.status.readyMachines}} {{.status.etcdMembers}} {up_to_date}"),
@@ -134,7 +134,12 @@ pub fn is_whole(site: &Site, status: &str) -> Result<()> {
     block_until("a status without a fault", MACHINES_LIMIT, || {
         site.run(status)
     })?;
-    application_works(site)?;
+    application_works(site)
+}
+
+/// It serves again, and every server takes a backup.
+pub fn is_whole(site: &Site, status: &str) -> Result<()> {
+    serves_again(site, status)?;
     let said = site.run("seedbed backup now")?;
     ensure!(!said.contains("missing"), "{said}");
     Ok(())
