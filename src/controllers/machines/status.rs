@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use crate::bounds::Bound;
 use crate::conditions::{AGENTS_CONNECTED, Cause, Conditions, Reason};
 use crate::crd::{AgentStatus, MachineStatus, ServedCertificate};
-use crate::domain::{ControlPlane, NodeName, Profile, rfc3339, untrusted};
+use crate::domain::{ControlPlane, NodeName, rfc3339, untrusted};
 use crate::machine::{AGENT_MANIFEST, Account, Accounts, Deviation, Impact, MachineReport};
 use crate::pki::policy::BACKDATE;
 use crate::rollout::group::GroupMachine;
@@ -72,12 +72,12 @@ pub fn in_use(answers: &MachineAnswers) -> impl Iterator<Item = (String, Timesta
     served.chain(read)
 }
 
-/// The same for kubelets, if API servers verify them. Before Kubernetes 1.36, a kubelet shows API servers the certificate that it
+/// The same for kubelets, if their clients can verify them. Before Kubernetes 1.36, a kubelet shows them the certificate that it
 /// has started with (kubernetes#133001).
 pub fn of_kubelets(answers: &MachineAnswers, spec: &ControlPlane) -> Vec<(String, Timestamp)> {
     // Kubelets are asked once an hour. A short-lived certificate could seem expired although it was replaced.
     let counts =
-        spec.profile == Profile::Hardened && spec.leaf_validity >= Duration::from_hours(24);
+        spec.issues_kubelet_certificates() && spec.leaf_validity >= Duration::from_hours(24);
     let verified = answers.certificates.iter().filter(|_| counts);
     let served = verified.filter_map(|(machine, served)| {
         let at = *served.get(&TlsServer::Kubelet)?;

@@ -125,6 +125,21 @@ impl ControlPlane {
         !self.is_gate_off(crate::manifests::LOCAL_MODE)
     }
 
+    /// Whether Seedbed issues the serving certificates of control-plane kubelets. If they requested them, `kubectl logs` would
+    /// fail there until an operator runs.
+    #[doc(hidden)]
+    pub fn issues_kubelet_certificates(&self) -> bool {
+        let config = &self.kubelet.config;
+        match self.profile {
+            Profile::Kubeadm => false,
+            Profile::Standard => {
+                config.get("serverTLSBootstrap") == Some(&true.into())
+                    && !config.contains_key("tlsCertFile")
+            }
+            Profile::Hardened => true,
+        }
+    }
+
     /// Whether one of kubeadm's feature gates is off. All gates that change a file or an object are on by default.
     pub fn is_gate_off(&self, gate: &str) -> bool {
         self.feature_gates.get(gate) == Some(&false)

@@ -55,13 +55,13 @@ pub fn machine_contents(
     })
 }
 
-/// The default of the kubelet's `--node-ip`. With `Hardened`, API servers verify the kubelet's certificate, which has
+/// The default of the kubelet's `--node-ip`. A certificate that Seedbed issues for the kubelet has
 /// `address`, and not that of the default route. A cloud provider refuses a Node with an address that it does not know.
 fn node_ip(control_plane: &ControlPlane, machine: &Machine) -> Option<IpAddr> {
     let of_all = control_plane.kubelet.extra_args.iter();
     let mut args = of_all.chain(&machine.kubelet_extra_args);
     let has_provider = args.any(|arg| arg.name == "cloud-provider" && !arg.value.is_empty());
-    (control_plane.profile == Profile::Hardened && !has_provider).then_some(machine.address)
+    (control_plane.issues_kubelet_certificates() && !has_provider).then_some(machine.address)
 }
 
 /// Owner of etcd's data directory. The CIS benchmark wants a dedicated user (1.1.12). etcd itself runs as root in its pod,

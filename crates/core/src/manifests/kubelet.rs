@@ -98,10 +98,8 @@ pub(super) fn machine_configuration(
     host: Host<'_>,
 ) -> Result<Value, ManifestError> {
     let mut config = kubelet_configuration(control_plane)?;
-    if control_plane.profile >= Profile::Hardened
-        && let Value::Object(fields) = &mut config
-    {
-        harden(fields, control_plane, host);
+    if let Value::Object(fields) = &mut config {
+        add_security(fields, control_plane, host);
     }
     if let Some(resolv_conf) = host.resolv_conf {
         config["resolvConf"] = resolv_conf.into();
@@ -193,14 +191,17 @@ pub(crate) fn signs_itself(control_plane: &ControlPlane, machine: &Machine) -> b
     config["serverTLSBootstrap"] != true && own.is_empty() && !has_flag
 }
 
-/// Adds the settings of profile `Hardened` that depend on the machine. The user's own fields take precedence.
-fn harden(config: &mut Map<String, Value>, control_plane: &ControlPlane, host: Host<'_>) {
-    if control_plane.os_preparation {
+/// Adds the security settings that depend on the machine. The user's own fields take precedence.
+fn add_security(config: &mut Map<String, Value>, control_plane: &ControlPlane, host: Host<'_>) {
+    if control_plane.profile >= Profile::Hardened && control_plane.os_preparation {
         config
             .entry("protectKernelDefaults")
             .or_insert(Value::Bool(true));
     }
-    if host.is_control_plane && !config.contains_key("tlsCertFile") {
+    if host.is_control_plane
+        && control_plane.issues_kubelet_certificates()
+        && !config.contains_key("tlsCertFile")
+    {
         let pair = format!("{}/{SERVING_CERTIFICATE}", control_plane.certificates_dir);
         config.insert("serverTLSBootstrap".to_owned(), false.into());
         config.insert("tlsCertFile".to_owned(), format!("{pair}.crt").into());

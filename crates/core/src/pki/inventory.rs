@@ -205,7 +205,7 @@ fn has_leaf(control_plane: &ControlPlane, is_first_machine: bool, leaf: Leaf) ->
         Leaf::ApiServerEtcdClient => issued,
         Leaf::AdminKubeconfig => like_kubeadm,
         Leaf::SuperAdminKubeconfig => like_kubeadm && is_first_machine,
-        Leaf::KubeletServer => control_plane.profile >= Profile::Hardened,
+        Leaf::KubeletServer => control_plane.issues_kubelet_certificates(),
         Leaf::Agent => control_plane.agent.is_some(),
         _ => true,
     }

@@ -122,7 +122,7 @@ pub enum Leaf {
     SchedulerKubeconfig,
     /// `kubelet.conf`: the kubelet, as the machine's Node.
     KubeletKubeconfig,
-    /// `kubelet`: serves the kubelet's API to the API servers, in profile `Hardened`.
+    /// `kubelet`: serves the kubelet's API, in profile `Hardened`, or in `Standard` with `serverTLSBootstrap`.
     KubeletServer,
     /// Serves the agent's API to the operator, if the machine has an agent.
     Agent,

@@ -3,6 +3,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use super::*;
 use crate::conditions::{State, UP_TO_DATE};
 use crate::domain::Machine;
+use crate::domain::Profile;
 use crate::machine::{DeviationKind, KubeletChange, LackingFile, RestartProgress};
 use crate::pki::fixture;
 

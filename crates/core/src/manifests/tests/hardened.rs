@@ -141,6 +141,27 @@ fn the_kubelet_serves_with_the_certificate_that_it_was_given() {
     assert_eq!(own["tlsPrivateKeyFile"], "/srv/own.key");
 }
 
+#[test]
+fn profile_standard_gives_the_kubelet_a_certificate_only_when_asked() {
+    let asks = json!({"kubelet": {"config": {"serverTLSBootstrap": true}}});
+    let path = "/etc/kubernetes/pki/kubelet.crt";
+    for (profile, spec, is_issued) in [
+        ("Standard", &asks, true),
+        ("Standard", &json!({}), false),
+        ("Kubeadm", &asks, false),
+    ] {
+        let control_plane = resolved(profile, spec);
+        let config = kubelet(&control_plane);
+        assert_eq!(
+            texts(&control_plane).contains_key(path),
+            is_issued,
+            "{profile} {spec}"
+        );
+        assert_eq!(config["tlsCertFile"] == path, is_issued, "{profile} {spec}");
+        assert_eq!(config["serverTLSBootstrap"] == true, profile == "Kubeadm");
+    }
+}
+
 /// The kubelet exits at startup if they are wrong and it must not set them.
 #[test]
 fn kernel_settings_are_protected_where_they_are_written() {

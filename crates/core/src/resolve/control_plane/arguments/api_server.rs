@@ -97,10 +97,14 @@ fn kubelets(checker: &mut Checker, control_plane: &ControlPlane) {
     }
     let mut machines = control_plane.machines.iter().chain(&control_plane.spares);
     if let Some(machine) = machines.find(|machine| signs_itself(control_plane, machine)) {
+        let more = match control_plane.profile {
+            Profile::Kubeadm => " and approve the kubelets' requests",
+            Profile::Standard | Profile::Hardened => "",
+        };
         let message = format!(
             "kubelet-certificate-authority has API servers verify kubelets, but the kubelet of {} signs its own serving \
              certificate, so that kubectl logs and exec fail; remove it, choose profile Hardened, or set serverTLSBootstrap: \
-             true in spec.kubelet.config and approve the kubelets' requests",
+             true in spec.kubelet.config{more}",
             machine.name
         );
         checker.fails(Check::FlagCombinations, "spec.apiServer.extraArgs", message);
@@ -217,8 +221,7 @@ mod tests {
         let found = with(json!({}));
         let expected = "spec.apiServer.extraArgs: kubelet-certificate-authority has API servers verify kubelets, but the kubelet \
                         of cp-1 signs its own serving certificate, so that kubectl logs and exec fail; remove it, choose profile \
-                        Hardened, or set serverTLSBootstrap: true in spec.kubelet.config and approve the kubelets' requests \
-                        (check FlagCombinations)";
+                        Hardened, or set serverTLSBootstrap: true in spec.kubelet.config (check FlagCombinations)";
         assert_eq!(found, [expected]);
         let own = json!({"tlsCertFile": "/srv/own.crt", "tlsPrivateKeyFile": "/srv/own.key"});
         let patch = json!({"target": "kubeletconfiguration", "patch": "serverTLSBootstrap: true"});
