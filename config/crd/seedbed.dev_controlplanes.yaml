@@ -992,6 +992,9 @@ spec:
                 x-kubernetes-validations:
                 - message: "etcd must be of one kind: keep either the stacked fields, clusterRef or external"
                   rule: "[has(self.clusterRef), has(self.external), has(self.dataDir) || has(self.imageRepository) || has(self.imageTag) || has(self.extraArgs) || has(self.extraEnvs) || has(self.serverCertSANs) || has(self.peerCertSANs) || has(self.nodeLoss)].filter(given, given).size() <= 1"
+              excludeFromLoadBalancers:
+                description: "Whether control-plane Nodes get the label `node.kubernetes.io/exclude-from-external-load-balancers`, with which MetalLB\nand clouds send them no traffic. Default true."
+                type: boolean
               featureGates:
                 description: kubeadm's own feature gates.
                 items:

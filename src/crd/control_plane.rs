@@ -147,6 +147,10 @@ pub struct ControlPlaneSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "super::schema::taints")]
     pub taints: Option<Vec<Taint>>,
+    /// Whether control-plane Nodes get the label `node.kubernetes.io/exclude-from-external-load-balancers`, with which MetalLB
+    /// and clouds send them no traffic. Default true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exclude_from_load_balancers: Option<bool>,
     /// Patches, applied in order, before those of each machine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]

@@ -230,7 +230,10 @@ async fn bring_in_place(
             return live.problems.push(format!("reading the Nodes: {error}"));
         }
     }
-    let mut marks = workload::node_marks(control_plane);
+    let mut marks = match object.spec.exclude_from_load_balancers {
+        Some(false) => workload::node_marks::open_to_load_balancers(control_plane),
+        Some(true) | None => workload::node_marks(control_plane),
+    };
     workload::mark_revisions(&mut marks, &live.nodes, origins);
     let applied = workload::mark_nodes(client, &marks, &live.nodes).await;
     let marked = settled(applied, live);

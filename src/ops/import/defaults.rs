@@ -135,6 +135,7 @@ pub(super) fn empty() -> ControlPlaneSpec {
         kube_proxy: None,
         core_dns: None,
         addons: None,
+        exclude_from_load_balancers: None,
         agent: None,
         taints: None,
         patches: None,

@@ -73,6 +73,18 @@ pub fn node_marks(control_plane: &ControlPlane) -> Vec<NodeMarks> {
     control_plane.machines.iter().map(marks).collect()
 }
 
+/// The same, but only a machine's own labels keep load balancers away.
+#[doc(hidden)]
+pub fn open_to_load_balancers(control_plane: &ControlPlane) -> Vec<NodeMarks> {
+    let mut all = node_marks(control_plane);
+    for (marks, machine) in all.iter_mut().zip(&control_plane.machines) {
+        if !machine.labels.contains_key(EXCLUDE_FROM_LOAD_BALANCERS) {
+            marks.labels.remove(EXCLUDE_FROM_LOAD_BALANCERS);
+        }
+    }
+    all
+}
+
 /// What a machine joins with.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Origin {
