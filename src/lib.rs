@@ -32,6 +32,7 @@
 
 #[doc(hidden)]
 pub mod backup;
+mod builtin;
 #[doc(hidden)]
 pub mod capsule;
 pub mod cli;

@@ -192,7 +192,7 @@ run_part() { # suite, part
     export SEEDBED_READY_MADE=helm
     case $suite in
         default | incidents | life | rotation | vm) SEEDBED_READY_MADE+=" kubernetes" ;;
-        subnets | adopted | awkward | seeded | layouts | faults | mistakes) [ "${SEEDBED_SOAK:-}" = 1 ] || SEEDBED_READY_MADE+=" kubernetes" ;;
+        addons | subnets | adopted | awkward | seeded | layouts | faults | mistakes) [ "${SEEDBED_SOAK:-}" = 1 ] || SEEDBED_READY_MADE+=" kubernetes" ;;
     esac
     local exact=(--exact "${tests[@]}") kind=$part
     [ -z "$(steps_of "$suite")" ] || kind=steps

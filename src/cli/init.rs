@@ -21,6 +21,7 @@ use self::server::Server;
 use super::args::SshConfig;
 use super::{manifest, objects};
 use crate::context::Context;
+use crate::crd::BuiltinName;
 use crate::deliver::{self, Host};
 use crate::domain::KubeVersion;
 use crate::machine_config::script::Needs;
@@ -69,6 +70,10 @@ pub(super) struct Init {
     #[arg(long, value_name = "PLUGIN", default_value = "flannel")]
     cni: PathBuf,
 
+    /// Leave out a built-in addon: flannel, network-policies or metrics-server. Can be given several times.
+    #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = builtin)]
+    without: Vec<BuiltinName>,
+
     /// The machines' proxy for downloads, images and backups. Default: https_proxy in the first one's /etc/environment.
     #[arg(long, value_name = "URL")]
     proxy: Option<String>,
@@ -88,6 +93,11 @@ pub(super) struct Init {
 
     #[command(flatten)]
     pub ssh: SshConfig,
+}
+
+fn builtin(text: &str) -> Result<BuiltinName, &'static str> {
+    serde_json::from_value(text.into())
+        .map_err(|_| "write flannel, network-policies or metrics-server")
 }
 
 fn version(text: &str) -> Result<KubeVersion, String> {
@@ -115,7 +125,10 @@ pub(super) async fn init(
             "init asks no seed, so --kubeconfig and --context have no effect",
         );
     }
-    let plugin = Plugin::read(&args.cni, |text| context.say("--cni", text))?;
+    let plugin = match Plugin::read(&args.cni, |text| context.say("--cni", text))? {
+        Plugin::Flannel if args.without.contains(&BuiltinName::Flannel) => Plugin::None,
+        plugin => plugin,
+    };
     let host = |destination: &String| Host {
         name: destination.clone(),
         destination: destination.clone(),
@@ -150,6 +163,7 @@ pub(super) async fn init(
     let cluster = Cluster {
         network: args.network,
         plugin: &plugin,
+        without: &args.without,
         proxy: args.proxy.as_deref().or(found),
         mirrors: &args.mirrors,
         recipients: &recipients,

@@ -13,8 +13,9 @@ use serde_json::{Value, json};
 use super::manifest;
 use super::output::{Answer, Output, Text, Title, Tone};
 use super::seed::{self, Owner};
+use crate::builtin;
 use crate::context::Context;
-use crate::crd::{MachineConfig, NodePool};
+use crate::crd::{ControlPlane, NodePool};
 use crate::ops::apply::Unnoted;
 use crate::ops::compare::stored;
 use crate::ops::plan::{NO_WAY_BACK, View, exit_code, resolved, text};
@@ -76,11 +77,11 @@ pub(super) async fn plan(
     let read = async || {
         let owner = seed::owner_of_machines(&client, &namespace, name).await?;
         let pool: Option<Arc<NodePool>> = seed::find(&client, &namespace, name).await?;
-        let mut configs = Vec::from_iter(pool.iter().map(|it| &it.spec.machine_config));
-        if let Some(Owner::ControlPlane(object)) = &owner {
-            configs.push(&object.spec.machine_config);
-        }
-        let newer = newer(configs);
+        let control_plane = match &owner {
+            Some(Owner::ControlPlane(object)) => Some(&**object),
+            _ => None,
+        };
+        let newer = newer(control_plane, pool.as_deref());
         let owner = owner.map(|owner| match owner {
             Owner::ControlPlane(object) => View::from(&*object),
             Owner::EtcdCluster(object) => View::from(&*object),
@@ -94,16 +95,20 @@ pub(super) async fn plan(
     args.output.show(args.watch, read, out).await
 }
 
-/// A line for each program of which Seedbed knows a newer release.
-fn newer<'a>(configs: impl IntoIterator<Item = &'a Option<MachineConfig>>) -> String {
-    let notes = configs
-        .into_iter()
-        .flat_map(|config| newer_programs(config.as_ref()));
-    notes
-        .map(|note| note + "\n")
-        .collect::<BTreeSet<_>>()
-        .into_iter()
-        .collect()
+/// A line for each program and built-in addon of which Seedbed knows a newer release.
+fn newer<'a>(
+    control_planes: impl IntoIterator<Item = &'a ControlPlane>,
+    pools: impl IntoIterator<Item = &'a NodePool>,
+) -> String {
+    let mut notes = BTreeSet::new();
+    for ControlPlane { spec, .. } in control_planes {
+        notes.extend(newer_programs(spec.machine_config.as_ref()));
+        notes.extend(builtin::newer(spec));
+    }
+    for pool in pools {
+        notes.extend(newer_programs(pool.spec.machine_config.as_ref()));
+    }
+    notes.into_iter().map(|note| note + "\n").collect()
 }
 
 /// `None` without any object.
@@ -124,6 +129,7 @@ fn answer(review: &str, views: &[View]) -> Option<Answer> {
 /// How a manifest would change running machines.
 async fn of_manifest(context: &Context, args: &Plan) -> Result<Answer, Box<dyn Error>> {
     let mut given = manifest::as_written(&args.files)?;
+    given.check_builtins()?;
     let client = stored::reach(context, &mut given, args.namespace.clone()).await?;
     let change = Change::read(&client, &given, Unnoted::Go).await?;
     let seen = State::of_kubeconfig(context)
@@ -150,13 +156,9 @@ async fn of_manifest(context: &Context, args: &Plan) -> Result<Answer, Box<dyn E
         return Err(why.into());
     };
     answer.text.push(&later);
-    let of_pools = new.node_pools.iter().map(|it| &it.spec.machine_config);
-    answer.text.push(&newer(
-        new.control_planes
-            .iter()
-            .map(|it| &it.spec.machine_config)
-            .chain(of_pools),
-    ));
+    answer
+        .text
+        .push(&newer(&new.control_planes, &new.node_pools));
     answer.data["upgrade"] = json!(later.trim_end());
     answer.data["review"] = review.data();
     if let Some(why) = &review.held {
@@ -204,7 +206,6 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::crd::ControlPlane;
     use crate::minimal;
     use crate::resolve::control_plane::{Inputs, resolve};
 

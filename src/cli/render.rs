@@ -19,9 +19,11 @@ use clap::Args;
 use super::machines::{self, Holder, PLACEHOLDER, RenderError, Rendered};
 use super::manifest::{self, Manifest};
 use super::objects::{self, Objects};
+use crate::builtin;
 use crate::context::Context;
 use crate::domain::ControlPlane;
 use crate::machine_config::Contents;
+use crate::ops::manifest::title;
 use crate::ops::pki_folder::PkiFolder;
 use crate::ops::warnings;
 use crate::own_image;
@@ -40,8 +42,8 @@ use output::{Output, PKI, RenderedMachine, RenderedObject};
 /// OUTPUT/MACHINE.json has the same files in one document, each with its owner, its hash and what has to be restarted
 /// when it changes. OUTPUT/MACHINE.user-data is the user data to boot the machine from. With the same certificates,
 /// initial etcd members and cluster token, it is byte for byte what the operator publishes.
-/// OUTPUT/workload-objects.yaml has the objects that the operator creates in the new cluster. The next run lists what
-/// has changed.
+/// OUTPUT/workload-objects.yaml has the objects that the operator creates in the new cluster, with the built-in addons.
+/// The next run lists what has changed.
 ///
 /// With several objects, each has a directory of its own in OUTPUT, such as controlplane-NAME. A machine whose
 /// name is taken there, such as "pki", gets an underscore: OUTPUT/pki_/.
@@ -90,6 +92,7 @@ pub(super) fn render(
 ) -> Result<(), Box<dyn Error>> {
     let manifest = manifest::read(&args.manifests.files)?;
     let objects = objects::resolve(&manifest)?;
+    manifest.check_builtins()?;
     let Some(path) = &args.output else {
         return Ok(
             out.write_all(super::printable(&downloads::list(&manifest, objects)?).as_bytes())?
@@ -112,7 +115,9 @@ pub(super) fn render(
         warned += &format!("warning: {warning}\n");
     }
     let is_alone = rendered.len() == 1;
-    let rendered = rendered.into_iter().map(|object| placed(object, is_alone));
+    let rendered = rendered
+        .into_iter()
+        .map(|object| placed(object, &manifest, is_alone));
     let rendered = rendered.collect::<Result<Vec<_>, _>>()?;
     let mut said = String::new();
     for object in &rendered {
@@ -165,7 +170,11 @@ fn warned(manifest: &Manifest, objects: &Objects, rendered: &[Rendered]) -> Stri
 }
 
 /// Assembles the user data of an object's machines. A single object has no folder of its own in the output.
-fn placed(object: Rendered, is_alone: bool) -> Result<RenderedObject, Box<dyn Error>> {
+fn placed(
+    object: Rendered,
+    manifest: &Manifest,
+    is_alone: bool,
+) -> Result<RenderedObject, Box<dyn Error>> {
     let budget = object.size_budget_bytes;
     let machine = |(name, contents): (String, Contents)| match contents.assemble(budget) {
         Ok(config) => Ok(RenderedMachine {
@@ -179,9 +188,15 @@ fn placed(object: Rendered, is_alone: bool) -> Result<RenderedObject, Box<dyn Er
         }),
     };
     let documents = object.workload_objects.iter();
-    let documents: Vec<String> = documents
+    let mut documents: Vec<String> = documents
         .map(|object| to_block_yaml(&object.object))
         .collect::<Result<_, _>>()?;
+    let mut owners = manifest.control_planes.iter();
+    if let Some(owner) = owners.find(|it| title(*it) == object.title()) {
+        for (_, builtin) in builtin::all(&owner.spec) {
+            documents.push(builtin::render(&owner.spec, builtin)?.text);
+        }
+    }
     Ok(RenderedObject {
         folder: match is_alone {
             true => String::new(),

@@ -61,14 +61,17 @@ pub struct ControlPlaneStatus {
     #[schemars(length(max = 32))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub addons: Vec<AddonStatus>,
-    /// Pods of kube-proxy, the network plugin or CoreDNS that crash or cannot start, one for each of these.
+    /// Pods of the `components` that crash or cannot start, one for each of these.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
     pub failing_pods: Vec<FailingPod>,
-    /// kube-proxy, the DaemonSets of the network plugin, CoreDNS, and an operator that runs in this cluster.
+    /// kube-proxy, the DaemonSets of the network plugin, CoreDNS, the built-in addons, and an operator that runs in this cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 10))]
     pub components: Vec<ComponentStatus>,
+    /// True if the cluster has NetworkPolicies, Seedbed's Flannel, and no DaemonSet that could enforce them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unenforced_network_policies: Option<bool>,
     /// What a change of the endpoint waits for, or who still uses the previous one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024))]

@@ -28,7 +28,7 @@ pub mod rules;
 mod schema;
 mod worker_rollout;
 
-pub use addon::{Addon, AddonPolicy, AddonStatus};
+pub use addon::{Addon, AddonPolicy, AddonStatus, Builtin, BuiltinName};
 pub use agent::Agent;
 pub use backup::{Backup, BackupMachines, BackupRetention, BackupS3, BackupStatus, BackupVolume};
 pub use check::Check;

@@ -339,6 +339,20 @@ pub fn one_content() -> Rule {
     )
 }
 
+pub fn one_addon_source() -> Rule {
+    rule(
+        "[has(self.builtin), has(self.content), has(self.contentFrom)].exists_one(x, x)",
+        "builtin, content or contentFrom must be given, and only one of them; keep one",
+    )
+}
+
+pub fn addon_version() -> Rule {
+    rule(
+        "self.matches('^v[0-9]{1,9}[.][0-9]{1,9}[.][0-9]{1,9}$')",
+        "version must be a release of the addon, such as v0.29.0",
+    )
+}
+
 pub fn one_source() -> Rule {
     rule(
         "has(self.secretKeyRef) != has(self.configMapKeyRef)",

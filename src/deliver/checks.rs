@@ -7,6 +7,7 @@ use clap::ValueEnum;
 
 use super::facts::Facts;
 use super::{Program, Target};
+use crate::builtin::POLICY_MODULE;
 use crate::domain::show;
 
 #[cfg(test)]
@@ -345,6 +346,13 @@ impl Machine<'_> {
             } else {
                 self.lacks(Check::Modules, text);
             }
+        }
+        // Only a warning, because a rescue must not stop for this.
+        if self.target.network.enforces_policies && facts.is("missing-nft-queue") {
+            let text = format!(
+                "its kernel lacks {POLICY_MODULE}, so it enforces no NetworkPolicies; install the kernel's extra modules"
+            );
+            self.note(Some(Check::Modules), true, text);
         }
         let memory = facts
             .number::<u64>("memory")

@@ -60,4 +60,5 @@ done
 rm -rf /var/lib/cni/networks
 # They have addresses out of the old Node's range.
 for link in cni0 flannel.1 flannel-v6.1; do ip link delete $link 2>/dev/null || true; done
+nft delete table inet kube-network-policies 2>/dev/null || true
 systemctl daemon-reload

@@ -47,6 +47,7 @@ done
 grep -qw overlay /proc/filesystems || modprobe -nq overlay || fact missing-module overlay
 [ -d /proc/sys/net/bridge ] || modprobe -nq br_netfilter || fact missing-module br_netfilter
 for module in nf_conntrack vxlan; do [ -d /sys/module/$module ] || modprobe -nq $module || fact missing-module $module; done
+[ -d /sys/module/nft_queue ] || modprobe -nq nft_queue || fact missing-nft-queue yes
 ! systemctl is-active -q systemd-resolved || [ ! -e /run/systemd/resolve/resolv.conf ] || fact resolved yes
 if [ -e "$3" ]; then awk '$1 == "nameserver" { print $2 }' "$3" | each nameserver; else fact missing-resolv-conf yes; fi
 for folder in /etc/ca-certificates /etc/pki/ca-trust /etc/pki/tls/certs /usr/local/share/ca-certificates /usr/share/ca-certificates; do

@@ -72,6 +72,8 @@ pub(crate) struct Network {
     pub images: Vec<String>,
     /// That plugin is known to need VXLAN.
     pub uses_vxlan: bool,
+    /// The cluster has the addon `network-policies`.
+    pub enforces_policies: bool,
     /// The machines that this command has tried already.
     pub probed: RefCell<BTreeSet<String>>,
 }

@@ -5,19 +5,22 @@ use std::error::Error;
 use std::rc::Rc;
 
 use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::api::apps::v1::DaemonSet;
 use kube::{Api, Client, ResourceExt};
 
+use crate::builtin;
 use crate::conditions::{READY, STALLED, is_stalled_outside_rollout, is_true};
-use crate::crd::{ControlPlane, NodePool};
+use crate::crd::{BuiltinName, ControlPlane, NodePool};
 use crate::deliver::{Delivery, Options, Target};
 use crate::ops::cluster::Cluster;
 use crate::ops::inventory::Inventory;
 use crate::ops::manifest::Manifest;
+use crate::ops::observe::probe;
 use crate::ops::proof::Proof;
 use crate::ops::site::Site;
 use crate::ops::wait::{Wait, milestone, of_status};
 use crate::report::diagnosis::{is_script, pool_step};
-use crate::workload::{self, CrowdedDns};
+use crate::workload::{self, CrowdedDns, restarts};
 
 /// How long after the start of CoreDNS a command waits for the operator to spread it. A budget or a pause may prevent that.
 const SPREADING: SignedDuration = SignedDuration::from_mins(2);
@@ -155,8 +158,7 @@ fn servers_are_done(site: &Site, object: &ControlPlane, has_network: bool) -> Re
 
 async fn is_complete(client: Client, site: &Site, proof: &Proof<'_>) -> Result<(), Wait> {
     let (object, pools) = stored(&client, &site.manifest).await?;
-    // Without an addon, nothing in the manifest would make Nodes Ready.
-    let has_network = object.spec.addons.iter().flatten().next().is_some();
+    let has_network = builtin::may_have_network(&object.spec);
     proof.operator_leads(&client, &object).await?;
     servers_are_done(site, &object, has_network)?;
     for pool in &pools {
@@ -193,10 +195,48 @@ async fn is_complete(client: Client, site: &Site, proof: &Proof<'_>) -> Result<(
             .filter(|host| site.is_away(host))
             .for_each(|host| site.leave_out(host));
     }
+    if builtin::has(&object.spec, BuiltinName::Flannel) {
+        flannel_is_rolled_out(&client, &object).await?;
+    }
     if has_network && object.spec.core_dns.as_ref().and_then(|dns| dns.disabled) != Some(true) {
         dns_is_ready(&client, &object, site.context.clock.now()).await?;
     }
     proof.serves(&client, &object, &pools, has_network).await
+}
+
+/// Nodes stay Ready when a new version of Flannel fails, so nothing else would notice.
+async fn flannel_is_rolled_out(client: &Client, object: &ControlPlane) -> Result<(), Wait> {
+    let name = BuiltinName::Flannel.as_str();
+    let sets = Api::<DaemonSet>::namespaced(client.clone(), builtin::NAMESPACE);
+    let Some(set) = sets.get_opt(name).await? else {
+        return Ok(());
+    };
+    let status = set.status.clone().unwrap_or_default();
+    let (updated, all) = (
+        status.updated_number_scheduled.unwrap_or(0),
+        status.desired_number_scheduled,
+    );
+    if restarts::is_rolled_out(&set) && status.number_ready >= all {
+        return Ok(());
+    }
+    // Kubernetes pauses the update while a Node is down.
+    let nodes = probe::nodes(client).await.unwrap_or_default();
+    if nodes.values().any(|node| node.unready.is_some()) {
+        return Ok(());
+    }
+    let mut failing = object.status.iter().flat_map(|it| &it.failing_pods);
+    // Without an update, a pod has probably crashed while the API was down, and recovers.
+    let wait = match failing.find(|pod| updated < all && pod.name.starts_with(name)) {
+        Some(pod) => Wait::Blocked(format!(
+            "Flannel on {} {}; solve that, or go back to the previous version in spec.addons",
+            pod.node, pod.message
+        )),
+        None if updated >= all => Wait::For("Flannel to start".to_owned()),
+        None => Wait::For(format!(
+            "Flannel; {updated} of {all} Nodes have its new pod"
+        )),
+    };
+    Err(wait.at(updated))
 }
 
 /// CoreDNS gets ready only once the network plugin and kube-proxy work, so this also tests those.

@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 use self::repeated::Repeated;
 use super::input;
 use crate::bounds::Bound;
+use crate::builtin;
 use crate::controllers::references::contents_of;
 use crate::crd::{ControlPlane, EtcdCluster, NodePool};
 use crate::domain::{list_items, show, unknown_fields, untrusted};
@@ -337,13 +338,28 @@ impl Manifest {
         contents_of(references, &self.secrets, &self.config_maps)
     }
 
+    /// Fails for a built-in addon that cannot be rendered. [`Self::addons`] leaves those out.
+    pub(crate) fn check_builtins(&self) -> std::result::Result<(), String> {
+        for spec in self.control_planes.iter().map(|one| &one.spec) {
+            for (addon, builtin) in builtin::all(spec) {
+                builtin::render(spec, builtin)
+                    .map_err(|why| format!("spec.addons[{}] {why}", addon.name))?;
+            }
+        }
+        Ok(())
+    }
+
     /// Name and content of each addon. Content that is not in the manifest may come later.
     pub(crate) fn addons(&self) -> impl Iterator<Item = (&str, Vec<u8>)> {
-        let all = self
-            .control_planes
-            .iter()
-            .flat_map(|one| one.spec.addons.iter().flatten());
-        all.filter_map(|addon| {
+        let specs = self.control_planes.iter().map(|one| &one.spec);
+        let all = specs.flat_map(|spec| spec.addons.iter().flatten().map(move |it| (spec, it)));
+        all.filter_map(|(spec, addon)| {
+            if let Some(builtin) = &addon.builtin {
+                return Some((
+                    &*addon.name,
+                    builtin::render(spec, builtin).ok()?.text.into_bytes(),
+                ));
+            }
             let references = addon.content_from.iter().flat_map(source_references);
             let read = self.contents(references.collect());
             match (&addon.content, read.values().next()) {

@@ -8,6 +8,8 @@ use serde_json::Value;
 
 use super::inventory::Inventory;
 use super::manifest::Manifest;
+use crate::builtin;
+use crate::crd::BuiltinName;
 use crate::deliver::Network;
 use crate::domain::elements;
 
@@ -38,6 +40,8 @@ pub(crate) fn of(manifest: &Manifest, agent_port: Option<u16>) -> Rc<Network> {
             .iter()
             .map(|one| (one.name.clone(), port(one.bind_port)))
             .collect();
+        network.uses_vxlan = builtin::has(spec, BuiltinName::Flannel);
+        network.enforces_policies = builtin::has(spec, BuiltinName::NetworkPolicies);
         network.has_etcd = spec.has_stacked_etcd();
         network.ranges = [ranges.pod_cidrs, ranges.service_cidrs]
             .into_iter()

@@ -23,6 +23,7 @@ use super::apply::{self, Unnoted};
 use super::compare::stored;
 use super::manifest::Manifest;
 use super::{Result, plan, printable, told};
+use crate::crd::AddonPolicy;
 
 /// A cluster's objects before and after an apply, with those that depend on them.
 pub(crate) struct Change {
@@ -97,16 +98,29 @@ impl Change {
         }
     }
 
-    /// The same with what restarts. A stored spec that is wrong must not keep a manifest from correcting it.
+    /// A line for each addon that the cluster has with other content.
+    fn addons(&self) -> impl Iterator<Item = String> {
+        let specs = self.old.control_planes.iter().map(|it| &it.spec);
+        let mut known = Vec::from_iter(specs.flat_map(|it| &it.addons).flatten());
+        known.retain(|it| it.policy != Some(AddonPolicy::Once));
+        let old = BTreeMap::from_iter(self.old.addons());
+        self.new.addons().filter_map(move |(name, content)| {
+            let changes = known.iter().any(|it| it.name == name) && old.get(name) != Some(&content);
+            changes.then(|| format!("Addon {name} is applied again, which may restart its pods.\n"))
+        })
+    }
+
+    /// [`Self::review`] with what restarts. A stored spec that is wrong must not keep a manifest from correcting it.
     pub(crate) fn review_with_rollouts(&self, seen: &Seen, now: Timestamp) -> Review {
         let mut review = self.review(seen);
         if !review.is_empty() && review.held.is_none() && !self.old.control_planes.is_empty() {
             review.rollouts = match self.rollouts(None, now) {
                 Ok(mut views) => {
                     views.retain(|view| plan::exit_code(view) != 0);
-                    match views.is_empty() {
+                    let text = String::from_iter(views.iter().map(plan::text).chain(self.addons()));
+                    match text.is_empty() {
                         true => "Nothing restarts.\n".to_owned(),
-                        false => views.iter().map(plan::text).collect(),
+                        false => text,
                     }
                 }
                 Err(error) => format!("What restarts is not known: {}\n", told(&*error)),

@@ -109,7 +109,7 @@ fn breaks(expression: &str, name: &str, text: &str) -> Option<bool> {
     Some(is_needed && !matches(&pattern.replace(r"\\", r"\"), text)?)
 }
 
-/// Applies what [`breaks`] knows, also inside `self.all(…)`, and `has(self.a) != has(self.b)`. Passes over any other rule.
+/// Applies what [`breaks`] knows, also inside `self.all(…)`, and rules that ask for exactly one of some fields. Passes over any other rule.
 fn broken_rule(rule: &Value, value: &Value) -> Option<String> {
     let (expression, message) = (rule["rule"].as_str()?, rule["message"].as_str()?);
     if let Some(inner) = expression.strip_prefix("self.all(") {
@@ -137,8 +137,14 @@ fn broken_rule(rule: &Value, value: &Value) -> Option<String> {
                 let (field, rest) = side.strip_prefix("has(self.")?.split_once(')')?;
                 rest.is_empty().then(|| !value[field].is_null())
             };
-            let (one, other) = expression.split_once(" != ")?;
-            (has(one)? == has(other)?).then(|| message.to_owned())
+            let sides = match expression.strip_suffix("].exists_one(x, x)") {
+                Some(list) => list.strip_prefix('[')?.split(", "),
+                None => expression
+                    .contains(" != ")
+                    .then(|| expression.split(" != "))?,
+            };
+            let given: Option<usize> = sides.map(|side| has(side).map(usize::from)).sum();
+            (given? != 1).then(|| message.to_owned())
         }
         _ => None,
     }

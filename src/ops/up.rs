@@ -4,6 +4,7 @@
 //! to the operator as the copy from which it takes back a running cluster. `preflight` checks machines before that, and
 //! `attempt` lets a founding that has failed start over. `repairs` mends what the operator of a running cluster cannot.
 
+mod addons;
 mod attempt;
 mod founding;
 mod inputs;
@@ -35,7 +36,8 @@ use super::state::KEYS;
 use super::steps::{self, Step};
 use super::{Result, told};
 use super::{completion, full_etcd, rotate};
-use crate::crd::{self, NodePool, RolloutStrategy};
+use crate::builtin;
+use crate::crd::{self, BuiltinName, NodePool, RolloutStrategy};
 use crate::deliver::{self, Delivery, Host, Options, Program, Target};
 use crate::domain::{CaKeyPlacement, ControlPlane};
 use crate::machine_config::script::Needs;
@@ -108,6 +110,7 @@ impl Up<'_> {
             admin.as_ref().map(|admin| &*admin.ca_pem),
             true,
         )?;
+        addons::check_kernels(site, request.options, |_| true).await?;
         // The founders are checked again with their scripts, and may be erased before.
         let options = Options {
             again: true,
@@ -204,7 +207,12 @@ impl Up<'_> {
                 return Err(format!("nothing was changed: {why}").into());
             }
             self.try_manifest(cluster, installed, run).await?;
-            self.check(&preflight, &review.machines.added, run).await
+            let added = &review.machines.added;
+            let had_policies =
+                stored.is_some_and(|it| builtin::has(&it.spec, BuiltinName::NetworkPolicies));
+            let is_new = |host: &Host| !had_policies || added.contains(&host.name);
+            addons::check_kernels(site, self.request.options, is_new).await?;
+            self.check(&preflight, added, run).await
         };
         let restore = async |run| {
             repairs.images(self.program, installed, run).await?;
@@ -283,6 +291,7 @@ impl Up<'_> {
             ),
             Step::new("save the list of members", site.save(cluster)),
             Step::new("check the protection", check_protection),
+            Step::new("check the addons", addons::report(site, cluster)),
         ]
     }
 
@@ -437,6 +446,7 @@ fn resolve(manifest: &Manifest, image: &str) -> Result<Objects> {
     } else if object.spec.replicas == 1 && strategy == Some(RolloutStrategy::Reprovision) {
         "spec.rollout.strategy is Reprovision, which would take the only machine from under the operator; choose InPlace"
     } else {
+        manifest.check_builtins()?;
         for (name, content) in manifest.addons() {
             addon::objects(&content).map_err(|error| format!("spec.addons[{name}] {error}"))?;
         }

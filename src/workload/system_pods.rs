@@ -1,5 +1,7 @@
 //! The pods that the whole cluster depends on: how many are ready, and which crash or cannot start.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
@@ -10,9 +12,10 @@ use kube::{Api, Client};
 use super::client::CALL_DEADLINE;
 use super::dns::CrowdedDns;
 use super::drain_rules::is_mirror;
-use super::pages::pages;
+use super::pages::{has_objects, pages};
 use crate::bounds::Bound;
-use crate::crd::{ComponentStatus, FailingPod};
+use crate::builtin;
+use crate::crd::{BuiltinName, ComponentStatus, FailingPod};
 use crate::domain::{NodeName, untrusted};
 use crate::kube_ext::call::{CallError, within};
 use crate::kube_ext::read::{Foreign, get_opt};
@@ -28,6 +31,7 @@ pub struct SystemPods {
     pub components: Vec<ComponentStatus>,
     /// One for each component at most.
     pub failing_pods: Vec<FailingPod>,
+    pub has_unenforced_policies: bool,
 }
 
 impl SystemPods {
@@ -45,14 +49,23 @@ impl SystemPods {
 /// A component, and the selector of its pods.
 type Owner = (ComponentStatus, String);
 
-/// kube-proxy, the DaemonSets of the network plugin, CoreDNS, and the Deployment of the `operator`, causes before their effects.
+/// kube-proxy, the DaemonSets of the network plugin, CoreDNS, and these `deployments`, causes before their effects.
 /// The pods of a DaemonSet are only read if it lacks some: a large cluster has thousands.
 pub(crate) async fn system_pods(
     client: &Client,
-    operator: Option<(&str, &str)>,
+    deployments: [Option<(&str, &str)>; 2],
 ) -> Result<(SystemPods, Option<CrowdedDns>), CallError> {
     let (sets, all) = (Api::all(client.clone()), ListParams::default());
-    let (mut owners, _) = pages(&sets, &all, MOST - 2, Bound::KeptBytes, of_network).await?;
+    let has_filter = AtomicBool::new(false);
+    let keep = |set| {
+        has_filter.fetch_or(may_enforce_policies(&set), Ordering::Relaxed);
+        of_network(set)
+    };
+    let (mut owners, are_all) = pages(&sets, &all, MOST - 2, Bound::KeptBytes, keep).await?;
+    let has_flannel = (owners.iter()).any(|(it, _)| {
+        it.namespace == builtin::NAMESPACE && it.name == BuiltinName::Flannel.as_str()
+    });
+    let ignores_policies = has_flannel && are_all && !has_filter.into_inner();
     owners.sort_by_key(|(component, _)| component.name != "kube-proxy");
     let mut crowded = None;
     if let Some((mut dns, selector)) = core_dns(client).await?.and_then(of_deployment) {
@@ -60,7 +73,7 @@ pub(crate) async fn system_pods(
         dns.only_node = crowded.as_ref().map(|crowded| crowded.node.clone());
         owners.push((dns, selector));
     }
-    if let Some((namespace, name)) = operator {
+    for (namespace, name) in deployments.into_iter().flatten() {
         let deployments = Api::namespaced(client.clone(), namespace);
         owners.extend(
             within(CALL_DEADLINE, get_opt(&deployments, name))
@@ -68,9 +81,13 @@ pub(crate) async fn system_pods(
                 .and_then(of_deployment),
         );
     }
-    let mut found = SystemPods::default();
+    let policies = ["networkpolicies", "v1", "networking.k8s.io"];
+    let mut found = SystemPods {
+        has_unenforced_policies: ignores_policies && has_objects(client, policies).await?,
+        ..SystemPods::default()
+    };
     for (component, selector) in owners {
-        if component.ready < component.desired {
+        if component.ready < component.desired && found.failing_pods.len() < MOST {
             let pods = Api::namespaced(client.clone(), &component.namespace);
             let which = ListParams::default().labels(&selector);
             let judge = |pod: Pod| failure(&pod);
@@ -87,6 +104,18 @@ pub(crate) async fn system_pods(
 pub(crate) async fn core_dns(client: &Client) -> Result<Option<Deployment>, CallError> {
     let deployments = Api::namespaced(client.clone(), "kube-system");
     within(CALL_DEADLINE, get_opt(&deployments, "coredns")).await
+}
+
+/// Whether its pods can filter the traffic of their Nodes, and are not known to do something else.
+fn may_enforce_policies(set: &DaemonSet) -> bool {
+    let pods = set.spec.template.spec.iter();
+    let pods = pods.filter(|pod| pod.host_network == Some(true));
+    let containers = pods.flat_map(|pod| &pod.containers);
+    let others = containers.filter(|it| !["kube-proxy", "flannel"].contains(&&*it.name));
+    others.flat_map(|it| &it.security_context).any(|rights| {
+        let mut added = rights.capabilities.iter().flat_map(|it| &it.add).flatten();
+        rights.privileged == Some(true) || added.any(|name| name == "NET_ADMIN")
+    })
 }
 
 /// `None`: it is not part of the Nodes' network.
@@ -106,12 +135,14 @@ fn of_network(set: DaemonSet) -> Option<Owner> {
 }
 
 fn of_deployment(deployment: Deployment) -> Option<Owner> {
-    let (ready, spec) = (deployment.status?.ready_replicas, deployment.spec);
+    let (status, spec) = (deployment.status?, deployment.spec);
+    // The extra pod of an update counts too, or a broken version would go unnoticed while the old pods serve.
+    let desired = spec.replicas.max(status.replicas);
     owner(
         &deployment.metadata,
         spec.selector,
-        ready.unwrap_or(0),
-        spec.replicas.unwrap_or(1),
+        status.ready_replicas.unwrap_or(0),
+        desired.unwrap_or(1),
     )
 }
 

@@ -57,6 +57,7 @@ fn found_on_one_server(site: &Site) -> Result<()> {
     let kubelet = build::of_release("kubelet", PREVIOUS_RELEASE)?;
     for server in &site.servers.servers {
         fs::copy(&images, server.file("/srv/older.tar"))?;
+        rootfs::addons::OLD_FLANNEL.write(&server.file("/srv/flannel.tar"))?;
         fs::copy(&kubelet, server.file("/usr/bin/kubelet"))?;
     }
     site.run(&format!(

@@ -32,6 +32,7 @@ mod user_data;
 #[macro_use]
 mod journey;
 
+mod addons;
 mod adopted;
 mod aged;
 mod awkward;

@@ -8,6 +8,7 @@ use testbed::checkout;
 use testbed::machine::Machine;
 use testbed::wait::block_until;
 
+use crate::addons::metrics;
 use crate::site::{Site, json_in, on_servers};
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads::{application_works, found};
@@ -74,7 +75,8 @@ fn one_command_repairs_a_lost_quorum() -> Result<()> {
         );
         site.run("kubectl get configmap acknowledged")?;
         turn_on_together(&site.servers.servers[..2])?;
-        is_whole(site, &status)
+        is_whole(site, &status)?;
+        metrics::are_served(site)
     })
 }
 

@@ -224,6 +224,7 @@ fn ready_without_a_network_plugin() {
 #[test]
 fn the_command_for_a_node_that_is_not_ready_leads_to_its_machine() {
     let mut state = State::ready();
+    state.control_plane["spec"]["addons"] = json!([{"name": "network", "content": "{}"}]);
     let status = &mut state.control_plane["status"];
     status["addons"] = json!([{"name": "network", "hash": "0", "objects": 1}]);
     status["machines"][1]["nodeReady"] = json!(false);

@@ -20,7 +20,8 @@ use serde_json::{Map, Value, json};
 
 use crate::store::{Change, Id, Object, Store, items};
 
-const KINDS: [&str; 25] = [
+const KINDS: [&str; 27] = [
+    "APIService",
     "CertificateSigningRequest",
     "ClusterRole",
     "ClusterRoleBinding",
@@ -34,6 +35,7 @@ const KINDS: [&str; 25] = [
     "Event",
     "Lease",
     "Namespace",
+    "NetworkPolicy",
     "Node",
     "NodePool",
     "Pod",
@@ -61,7 +63,7 @@ pub fn discovery(path: &str) -> Option<Response> {
         .strip_prefix("/apis/")
         .filter(|rest| rest.matches('/').count() == 1))?;
     let resources = KINDS.map(|kind| {
-        let is_global = ["Certificate", "Cluster", "Custom", "Namespace", "Validating"].iter().any(|start| kind.starts_with(start));
+        let is_global = ["API", "Certificate", "Cluster", "Custom", "Namespace", "Validating"].iter().any(|start| kind.starts_with(start));
         json!({"name": plural(kind), "singularName": "", "kind": kind, "namespaced": !is_global && kind != "Node", "verbs": []})
     });
     Some(respond(

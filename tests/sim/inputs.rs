@@ -20,6 +20,18 @@ async fn checked(user: &mut User, from: &str, to: &str) -> (bool, String) {
     (passes, user.said().split_off(known))
 }
 
+/// The manifest of `init`, with the Flannel that it printed in 0.2.
+async fn init_with_a_config_map(user: &mut User) {
+    user.init().await;
+    user.edit(
+        "builtin: {name: flannel, version: v0.29.0}",
+        "contentFrom: {configMapKeyRef: {name: prod-network, key: flannel.yaml}}",
+    );
+    let earlier = include_str!("../formats/4/cluster.yaml");
+    let config_map = &earlier[earlier.find("---\n# The network plugin.").unwrap()..];
+    user.edit("---\n", &format!("{config_map}---\n"));
+}
+
 /// An entry at the start of `spec.addons`.
 fn addon(content: &str) -> String {
     format!("  addons:\n  - {{name: more, content: {content:?}}}\n")
@@ -28,7 +40,7 @@ fn addon(content: &str) -> String {
 #[test]
 fn up_refuses_what_cannot_work() {
     with_user(async |user| {
-        user.init().await;
+        init_with_a_config_map(user).await;
         let dns = addon(
             "{apiVersion: v1, kind: ConfigMap, metadata: {name: coredns, namespace: kube-system}}",
         );
@@ -49,6 +61,18 @@ fn up_refuses_what_cannot_work() {
                 "key: flannel.yml",
                 "needs key \"flannel.yml\"",
             ),
+            ("v0.9.2", "latest", "version must be a release"),
+            ("v0.9.2", "v0.3.0", "needs metrics-server v0.9.0 or later"),
+            (
+                "network-policies",
+                "metrics-server",
+                "as another addon does",
+            ),
+            (
+                "name: metrics,",
+                "name: metrics, content: '',",
+                "only one of them",
+            ),
             ("  addons:\n", &dns, "coredns is made by Seedbed"),
             (
                 "recipients:\n",
@@ -66,7 +90,7 @@ fn up_refuses_what_cannot_work() {
 #[test]
 fn up_names_what_it_skips() {
     with_user(async |user| {
-        user.init().await;
+        init_with_a_config_map(user).await;
         let (passes, said) = checked(
             user,
             "  addons:",
@@ -108,8 +132,13 @@ fn up_names_what_it_skips() {
                 "\"metadata.lables\" is skipped",
             ),
             (
-                "  kubelet:\n",
-                "  kubelet:\n    config: {maxpods: 9}\n".to_owned(),
+                "serverTLSBootstrap: true",
+                "maxPods: 9".to_owned(),
+                "metrics-server refuses kubelets",
+            ),
+            (
+                "    config:\n",
+                "    config:\n      maxpods: 9\n".to_owned(),
                 "write maxPods instead",
             ),
             (

@@ -14,6 +14,7 @@
     reason = "a test fails by panicking"
 )]
 
+mod addons;
 mod agent;
 mod api;
 mod boots;

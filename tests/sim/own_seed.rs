@@ -110,6 +110,9 @@ impl World {
             {
                 r#"Internal error occurred: failed calling webhook "policy.example.net": service "gone" not found"#
             }
+            _ if request.uri().path().rsplit('/').next() == self.denied_name => {
+                "a policy has denied the request"
+            }
             _ if self.is_full() && !uri.contains("dryRun") => {
                 "etcdserver: mvcc: database space exceeded"
             }

@@ -47,6 +47,7 @@ struct State {
     founding: Option<String>,
     /// How often a script has changed it.
     deliveries: usize,
+    lacks_nft_queue: bool,
 }
 
 fn name_of(destination: &str) -> String {
@@ -64,6 +65,11 @@ impl Servers {
             world,
             states: Mutex::default(),
         }
+    }
+
+    pub fn remove_nft_queue(&self, name: &str) {
+        let mut states = self.states.lock().unwrap();
+        states.entry(name.to_owned()).or_default().lacks_nft_queue = true;
     }
 
     /// How often a script has changed each server.
@@ -213,6 +219,7 @@ fn facts(
     );
     text +=
         &(lines("program", ["ip", "curl", "tar", "gzip", "ctr"]) + &lines("image", &state.images));
+    text += &lines("missing-nft-queue", state.lacks_nft_queue.then_some("yes"));
     text += &lines("founding", &state.founding);
     if let Some(machine) = machine {
         text += &format!(

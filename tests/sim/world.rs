@@ -30,6 +30,8 @@ pub struct World {
     pub agents_take: Duration,
     /// The API servers on the machines serve the objects of the seed, too.
     pub is_own_seed: bool,
+    /// Admission refuses to change objects with this name.
+    pub denied_name: Option<&'static str>,
     /// A restore has just replaced the data.
     pub has_gone_back: bool,
     /// After so many writes of Secrets, the operator is as good as dead: the seed takes no write any more.
@@ -65,6 +67,7 @@ impl World {
             workloads: BTreeMap::new(),
             agents_take: Duration::ZERO,
             is_own_seed: false,
+            denied_name: None,
             has_gone_back: false,
             secret_writes_left: None,
             replies_left: None,

@@ -10,6 +10,8 @@ use serde_json::json;
 use super::plugin::Plugin;
 use super::routes::{self, File, Mirror};
 use super::server::Server;
+use crate::builtin::{self, POLICY_MODULE};
+use crate::crd::BuiltinName;
 use crate::deliver::READ_ONLY_USR;
 use crate::domain::{KubeVersion, show};
 use crate::machine::programs::Program;
@@ -40,6 +42,7 @@ pub(super) struct Cluster<'a> {
     /// The one that the machines' addresses have to be in.
     pub network: Option<IpNet>,
     pub plugin: &'a Plugin,
+    pub without: &'a [BuiltinName],
     pub proxy: Option<&'a str>,
     pub mirrors: &'a [Mirror],
 }
@@ -82,7 +85,6 @@ pub(super) fn manifest(
     writeln!(
         text,
         "  # These cannot change later. They must not overlap any network that pods have to reach.\n  \
-         # If you change one now, change it wherever it stands in this file.\n  \
          network:\n    podCIDRs: [{}]\n    serviceCIDRs: [{}]",
         scalar(pods),
         scalar(services)
@@ -93,32 +95,30 @@ pub(super) fn manifest(
     } else {
         "    drain: Minor\n"
     };
-    settings(
-        &mut text,
-        serving,
-        ["    source:\n      url: {}\n", drain],
-        &files,
-    );
+    let [source, config] = KUBELET;
+    settings(&mut text, serving, [source, config, drain], &files);
     text.push_str("  encryption:\n    enabled: true\n");
     text.push_str("  # Hourly, encrypted, on these machines. To keep one elsewhere: seedbed backup now --output DIR\n  backup:\n    machines: {}\n    recipients:\n");
     for recipient in cluster.recipients {
         writeln!(text, "    - {}", scalar(recipient))?;
     }
-    let addon = cluster.plugin.addon(
-        &scalar(&format!("{}-network", cluster.name)),
-        &namespace,
-        pods,
-    )?;
-    text += &addon.field;
+    let addon = cluster
+        .plugin
+        .addon(&scalar(&format!("{}-network", cluster.name)), &namespace)?;
+    let entries = addon.entry + &cluster.optional_addons(&mut note);
+    if !entries.is_empty() {
+        write!(text, "  addons:\n{entries}")?;
+    }
     if workers.is_empty() {
         text.push_str(
-            "  # There are no workers, so pods may run on these machines.\n  taints: []\n",
+            "  # There are no workers, so these machines take pods and the traffic of load balancers.\n  taints: []\n  \
+             excludeFromLoadBalancers: false\n",
         );
     } else {
         let pool = head("NodePool", &scalar(&format!("{}-workers", cluster.name)));
         writeln!(text, "---\n{pool}  controlPlaneRef:\n    name: {name}")?;
         cluster.list(&mut text, workers, false);
-        settings(&mut text, workers, ["", ""], &files);
+        settings(&mut text, workers, [""; 3], &files);
     }
     if !matches!(cluster.plugin, Plugin::Flannel) {
         note(
@@ -128,6 +128,12 @@ pub(super) fn manifest(
     }
     Ok(text + &addon.document)
 }
+
+/// Lines of the ControlPlane's `kubelet`, and of its `config`. Pools inherit both.
+const KUBELET: [&str; 2] = [
+    "    source:\n      url: {}\n",
+    "      serverTLSBootstrap: true\n",
+];
 
 /// Seedbed's forwarders notice within a second that an API server stops, and so does kube-proxy. The old pod then ends before the
 /// kubelet first tries to start the new one, after 10 to 15 s. With the default of 15 s, that takes a second try.
@@ -273,6 +279,29 @@ impl<'a> Cluster<'a> {
         format!("  endpoint:\n    {virtual_ip}\n{SHUTDOWN_DELAY}")
     }
 
+    /// The lines of `spec.addons` after the network plugin.
+    fn optional_addons(&self, note: &mut impl FnMut(&str, &str)) -> String {
+        let policies = BuiltinName::NetworkPolicies;
+        // Other plugins enforce policies themselves.
+        let mut has_policies =
+            matches!(self.plugin, Plugin::Flannel) && !self.without.contains(&policies);
+        let lacking = self.servers().filter(|it| it.facts.is("missing-nft-queue"));
+        let lacking = Vec::from_iter(lacking.map(|it| it.destination)).join(", ");
+        if has_policies && !lacking.is_empty() {
+            has_policies = false;
+            let text = format!(
+                "warning: NetworkPolicies will have no effect, because the kernel of {lacking} lacks {POLICY_MODULE}; install the \
+                 kernel's extra modules and run init again, or pass --without {policies}"
+            );
+            note(self.name, &text);
+        }
+        let metrics = Some(BuiltinName::MetricsServer).filter(|it| !self.without.contains(it));
+        let names = has_policies.then_some(policies).into_iter().chain(metrics);
+        names
+            .map(|name| ["  - ", &builtin::entry(name), "\n"].concat())
+            .collect()
+    }
+
     /// Those of the proxy and the mirrors.
     fn files(
         &self,
@@ -331,15 +360,15 @@ impl<'a> Cluster<'a> {
     }
 }
 
-/// Writes what a ControlPlane and a NodePool have alike. `kubelet` and `rollout` have further lines of those fields.
+/// Writes what a ControlPlane and a NodePool have alike. `kubelet`, its `config` and `rollout` have further lines of those fields.
 fn settings(
     text: &mut String,
     machines: &[Machine<'_>],
-    [kubelet, rollout]: [&str; 2],
+    [kubelet, config, rollout]: [&str; 3],
     files: &[File],
 ) {
     let any = |fact| machines.iter().any(|machine| machine.server.facts.is(fact));
-    let mut config = String::new();
+    let mut config = config.to_owned();
     config.extend(any("cgroup-v1").then_some("      failCgroupV1: false\n"));
     config.extend(any("swap").then_some("      failSwapOn: false\n"));
     let head = if config.is_empty() {

@@ -12,6 +12,8 @@ use seedbed_core::workload::addon;
 use serde_json::json;
 
 use crate::bounds::Bound;
+use crate::builtin;
+use crate::crd::BuiltinName;
 use crate::ops::apply::NOTED_BYTES;
 use crate::ops::{input, warnings};
 use crate::yaml::to_block_yaml;
@@ -29,8 +31,8 @@ pub(super) enum Plugin {
 /// What a manifest has of a plugin.
 #[derive(Default)]
 pub(super) struct Addon {
-    /// Lines of the ControlPlane's spec.
-    pub field: String,
+    /// Its lines in `spec.addons`.
+    pub entry: String,
     pub document: String,
 }
 
@@ -72,22 +74,23 @@ impl Plugin {
         })
     }
 
-    /// The content goes into an object with this `name`. `pods` is their range.
-    pub(super) fn addon(
-        &self,
-        name: &str,
-        namespace: &str,
-        pods: &str,
-    ) -> Result<Addon, Box<dyn Error>> {
-        let (text, mut key, is_secret) = match self {
+    /// The content goes into an object with this `name`.
+    pub(super) fn addon(&self, name: &str, namespace: &str) -> Result<Addon, Box<dyn Error>> {
+        let (text, is_secret) = match self {
             Self::None => return Ok(Addon::default()),
-            Self::Flannel => (flannel(pods), "flannel.yaml", false),
-            Self::File { text, has_secrets } => (text.clone(), "network.yaml", *has_secrets),
+            Self::Flannel => {
+                return Ok(Addon {
+                    entry: format!("  - {}\n", builtin::entry(BuiltinName::Flannel)),
+                    ..Addon::default()
+                });
+            }
+            Self::File { text, has_secrets } => (text, *has_secrets),
         };
         let (kind, reference, plain, binary) = match is_secret {
             true => ("Secret", "secretKeyRef", "stringData", "data"),
             false => ("ConfigMap", "configMapKeyRef", "data", "binaryData"),
         };
+        let mut key = "network.yaml";
         // So that kubectl can apply it. Its annotation has the text with escapes.
         let content = if text.len() > NOTED_BYTES * 2 / 3 {
             let mut compressed = GzEncoder::new(Vec::new(), Compression::best());
@@ -101,27 +104,12 @@ impl Plugin {
             to_block_yaml(&json!({plain: {key: text}}))?
         };
         Ok(Addon {
-            field: format!(
-                "  addons:\n  - name: network\n    contentFrom:\n      {reference}: {{name: {name}, key: {key}}}\n"
+            entry: format!(
+                "  - name: network\n    contentFrom:\n      {reference}: {{name: {name}, key: {key}}}\n"
             ),
             document: format!(
                 "---\n# The network plugin.\napiVersion: v1\nkind: {kind}\nmetadata:\n  name: {name}\n  namespace: {namespace}\n{content}"
             ),
         })
     }
-}
-
-fn flannel(pods: &str) -> String {
-    let (ranges, subnet, everywhere) = match pods.contains(':') {
-        false => (json!({"Network": pods}), "FLANNEL_SUBNET", "0.0.0.0/0"),
-        true => (
-            json!({"EnableIPv4": false, "EnableIPv6": true, "IPv6Network": pods}),
-            "FLANNEL_IPV6_SUBNET",
-            "::/0",
-        ),
-    };
-    let ranges = ranges.to_string();
-    let text = include_str!("flannel.yaml").replace("RANGES", &ranges[1..ranges.len() - 1]);
-    text.replace("FLANNEL_SUBNET", subnet)
-        .replace("EVERYWHERE", everywhere)
 }

@@ -140,6 +140,7 @@ impl Overview<'_> {
             let pods = format!("{ready} of {desired} pods ready{place}");
             match &**name {
                 "coredns" => (tone, "DNS", pods),
+                "metrics-server" => (tone, "Metrics", pods),
                 RELEASE => (tone, "Operator", pods),
                 _ => (tone, "Network", format!("{name}, {pods}")),
             }

@@ -1,5 +1,6 @@
 //! What the status says about `spec.addons`. Pure.
 
+use crate::builtin;
 use crate::conditions::{ADDONS_APPLIED, Conditions, RECONCILING, Reason, State};
 use crate::crd::{Addon, AddonStatus, ControlPlane};
 
@@ -26,20 +27,29 @@ pub fn is_pending(rows: &[AddonStatus]) -> bool {
         .any(|row| row.message.as_deref() == Some(PENDING))
 }
 
-/// Sets `AddonsApplied`, and `Reconciling` if nothing more urgent has.
-pub fn set_conditions(conditions: &mut Conditions, rows: &[AddonStatus]) {
+/// Sets `AddonsApplied`, and `Reconciling` if nothing more urgent has. An optional addon that fails leaves `Reconciling` alone.
+pub fn set_conditions(conditions: &mut Conditions, object: &ControlPlane, rows: &[AddonStatus]) {
+    let is_awaited = |row: &&AddonStatus| {
+        row.message.as_deref() == Some(PENDING) || !builtin::is_optional(&object.spec, &row.name)
+    };
+    let (reason, text) = summary(rows.iter().filter(is_awaited));
+    if !text.is_empty() && conditions.state(RECONCILING) == Some(State::False) {
+        conditions.set(RECONCILING, true, reason, text);
+    }
+    if !rows.is_empty() {
+        let (reason, text) = summary(rows.iter());
+        conditions.set(ADDONS_APPLIED, text.is_empty(), reason, text);
+    }
+}
+
+fn summary<'a>(rows: impl Iterator<Item = &'a AddonStatus> + Clone) -> (Reason, String) {
     let said = |row: &AddonStatus| Some(format!("addon {}: {}", row.name, row.message.as_ref()?));
-    let text = rows.iter().filter_map(said).collect::<Vec<_>>().join("; ");
-    let mut messages = rows.iter().filter_map(|row| row.message.as_deref());
+    let text = Vec::from_iter(rows.clone().filter_map(said)).join("; ");
+    let mut messages = rows.filter_map(|row| row.message.as_deref());
     let reason = match messages.any(|message| message != PENDING) {
         true => Reason::AddonFailed,
         false if text.is_empty() => Reason::AsDesired,
         false => Reason::WorkloadPending,
     };
-    if !text.is_empty() && conditions.state(RECONCILING) == Some(State::False) {
-        conditions.set(RECONCILING, true, reason, text.clone());
-    }
-    if !rows.is_empty() {
-        conditions.set(ADDONS_APPLIED, text.is_empty(), reason, text);
-    }
+    (reason, text)
 }

@@ -16,6 +16,7 @@ use super::addon_rows::{PENDING, stored_rows};
 use super::live::Live;
 use super::memory::AddonAttempt;
 use super::published::Published;
+use crate::builtin;
 use crate::controllers::references;
 use crate::controllers::write_status::count;
 use crate::crd::{Addon, AddonPolicy, AddonStatus};
@@ -76,9 +77,7 @@ async fn apply_one(
         row.message = None;
         return Ok(());
     }
-    let content = content(published, addon).await?;
-    let mut hash = sha256_hex(&*content);
-    hash.truncate(16);
+    let (hash, content) = hashed(published, addon).await?;
     // With a message, other content may have been applied in part since.
     if row.hash.as_ref() == Some(&hash) && row.message.is_none() {
         return Ok(());
@@ -135,8 +134,29 @@ async fn apply_one(
     }
     if refused.is_empty() {
         (row.hash, row.objects, row.message) = (Some(hash), Some(count(objects.len())), None);
+        // Its pods are about to change.
+        published.context.memory.system.forget();
     }
     Ok(())
+}
+
+/// The hash for the status, and the content.
+async fn hashed(
+    published: &Published<'_>,
+    addon: &Addon,
+) -> Result<(String, Zeroizing<Vec<u8>>), String> {
+    let (mut hash, content) = if let Some(builtin) = &addon.builtin {
+        let rendered = builtin::render(&published.object.spec, builtin)?;
+        (
+            sha256_hex(rendered.inputs),
+            rendered.text.into_bytes().into(),
+        )
+    } else {
+        let content = content(published, addon).await?;
+        (sha256_hex(&*content), content)
+    };
+    hash.truncate(16);
+    Ok((hash, content))
 }
 
 async fn content(published: &Published<'_>, addon: &Addon) -> Result<Zeroizing<Vec<u8>>, String> {
@@ -146,7 +166,8 @@ async fn content(published: &Published<'_>, addon: &Addon) -> Result<Zeroizing<V
         (None, [reference]) => reference.clone(),
         _ => {
             return Err(
-                "must have exactly one of content, secretKeyRef and configMapKeyRef".to_owned(),
+                "must have exactly one of builtin, content, secretKeyRef and configMapKeyRef"
+                    .to_owned(),
             );
         }
     };

@@ -178,6 +178,8 @@ async fn look_after(
     if object.spec.addons.is_some() {
         let applied = Box::pin(addons::apply(&published, &live));
         live.addons = permit.while_waiting(applied).await;
+        // The cluster was read before, and an addon may just have brought what enforces them.
+        live.system.has_unenforced_policies &= live.addons == addon_rows::stored_rows(object);
     }
     let followed = Box::pin(endpoint::follow(&published, &live));
     live.endpoints = permit.while_waiting(followed).await;

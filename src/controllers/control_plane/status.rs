@@ -179,6 +179,7 @@ fn of_the_machines(
     status.addons.clone_from(&live.addons);
     status.failing_pods.clone_from(&live.system.failing_pods);
     status.components.clone_from(&live.system.components);
+    status.unenforced_network_policies = live.system.has_unenforced_policies.then_some(true);
     status.virtual_ip.clone_from(&live.virtual_ip);
     status.self_hosted = live.is_self_hosted.then_some(true);
     if let Some(next) = &probed.rollout {
@@ -270,9 +271,13 @@ fn conditions(facts: &Facts<'_>, stored: &ControlPlaneStatus) -> Conditions {
             {
                 add_wait(&mut conditions, why);
             }
-            addon_rows::set_conditions(&mut conditions, &probed.live.addons)
+            addon_rows::set_conditions(&mut conditions, facts.object, &probed.live.addons)
         }
-        _ => addon_rows::set_conditions(&mut conditions, &addon_rows::stored_rows(facts.object)),
+        _ => addon_rows::set_conditions(
+            &mut conditions,
+            facts.object,
+            &addon_rows::stored_rows(facts.object),
+        ),
     }
     conditions.set_ready(&NEEDED);
     conditions

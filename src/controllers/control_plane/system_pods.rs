@@ -7,7 +7,9 @@ use kube::{Client, ResourceExt};
 
 use super::live::Live;
 use super::memory::{Context, InOrder};
+use crate::builtin;
 use crate::conditions::EventReason;
+use crate::crd::BuiltinName::MetricsServer;
 use crate::crd::ControlPlane;
 use crate::runtime::lease;
 use crate::workload::{self, CrowdedDns, SystemPods};
@@ -36,7 +38,9 @@ pub async fn look_after(
     // The chart names the Lease as it names the Deployment.
     let operator = lease::OWN.get().and_then(|name| name.split_once('/'));
     let operator = operator.filter(|_| context.dialer().is_own_cluster(&found.trust.ca_pem));
-    let Ok((system, crowded)) = workload::system_pods(client, operator).await else {
+    let metrics = Some((builtin::NAMESPACE, MetricsServer.as_str()));
+    let metrics = metrics.filter(|_| builtin::has(&object.spec, MetricsServer));
+    let Ok((system, crowded)) = workload::system_pods(client, [operator, metrics]).await else {
         return SystemPods::default();
     };
     let is_ours = object.spec.core_dns.as_ref().and_then(|dns| dns.disabled) != Some(true);

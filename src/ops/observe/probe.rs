@@ -121,7 +121,7 @@ fn kubelet_port(settings: &impl serde::Serialize) -> Option<i32> {
     (config["port"].is_null() && config["address"].is_null()).then_some(10250)
 }
 
-pub(super) async fn nodes(client: &Client) -> Option<BTreeMap<String, probes::Node>> {
+pub(crate) async fn nodes(client: &Client) -> Option<BTreeMap<String, probes::Node>> {
     let slim = |node: Node| {
         let conditions = node
             .status

@@ -381,7 +381,7 @@ impl<'a> HandOver<'a> {
                 .filter(|one| one.is_worker && one.facts().is_some())
                 .map(|one| one.host.name.clone()),
         );
-        let has_network = object.spec.addons.iter().flatten().next().is_some();
+        let has_network = crate::builtin::may_have_network(&object.spec);
         self.are_back(&client, &back, has_network).await
     }
 

@@ -6,6 +6,8 @@ use ipnet::IpNet;
 use regex::Regex;
 use seedbed_core::workload::addon::{self, AddonObject};
 
+use crate::builtin;
+use crate::crd::BuiltinName;
 use crate::domain::show;
 use crate::machine::proxy;
 use crate::ops::machines::{self, Rendered};
@@ -62,6 +64,7 @@ fn find(manifest: &Manifest, objects: &Objects, is_new: bool) -> Found {
     found.warnings.extend(warnings::unexpanded(manifest));
     found.sources(manifest, is_new);
     found.addons(manifest, &rendered, is_new);
+    found.kubelets(manifest, objects);
     found.proxy(manifest, objects);
     if is_new {
         found.left_to_others(manifest);
@@ -120,6 +123,19 @@ impl Found {
         self.warnings.extend(lacking.filter(|name| is_new && !made.contains(name)).map(|name| {
             format!("spec.addons: none creates namespace {name}, so the objects in it wait; add a Namespace to their addon")
         }));
+    }
+
+    /// The built-in metrics-server verifies kubelets.
+    fn kubelets(&mut self, manifest: &Manifest, objects: &Objects) {
+        let config = &objects.control_planes[0].kubelet.config;
+        let is_signed = config.get("serverTLSBootstrap") == Some(&true.into())
+            || config.contains_key("tlsCertFile");
+        if !is_signed && builtin::has(&manifest.control_planes[0].spec, BuiltinName::MetricsServer)
+        {
+            let text = "spec.addons: metrics-server refuses kubelets that sign their own certificates; set serverTLSBootstrap: true \
+                        in spec.kubelet.config";
+            self.warnings.push(text.to_owned());
+        }
     }
 
     /// `init` writes the cluster's ranges into `NO_PROXY`, too.

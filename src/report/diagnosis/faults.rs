@@ -2,10 +2,12 @@
 
 use kube::ResourceExt;
 
+use super::addons;
 use super::facts::Facts;
 use super::finding::{Cause, Finding};
 use super::machine::{Machine, State};
 use super::shell::{Shell, is_script};
+use crate::builtin;
 use crate::crd::FailingPod;
 use crate::deliver::trouble::Symptom;
 use crate::domain::NodeName;
@@ -30,9 +32,15 @@ pub(super) fn of_machines(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Vec<Fi
             .iter()
             .all(|(seen, _)| seen.name != pod.name)
     });
-    let mut loose = of_probes(facts.probes, &facts.shell);
-    loose.extend(reported.map(|pod| of_pod(pod, &[], &facts.shell)));
-    loose.retain(|it| it.cause != Cause::PodFailing || !facts.expects_restarts());
+    let seen = facts.probes.pods.iter().map(|(pod, log)| (pod, &log[..]));
+    let mut loose = of_symptoms(&facts.probes.symptoms);
+    for (pod, log) in seen.chain(reported.map(|pod| (pod, &[][..]))) {
+        let finding = of_pod(pod, log, &facts.shell);
+        loose.push(addons::attribute(facts, &pod.namespace, &pod.name, finding));
+    }
+    if facts.expects_restarts() {
+        loose.retain(|it| !matches!(it.cause, Cause::PodFailing | Cause::AddonUnready));
+    }
     let mut found = Vec::new();
     for machine in machines {
         let mut own: Vec<_> = loose
@@ -80,7 +88,7 @@ pub(super) fn of_machines(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Vec<Fi
 }
 
 fn lacks_network(facts: &Facts<'_>, machines: &[Machine<'_>]) -> bool {
-    facts.view.status().is_some_and(|it| it.addons.is_empty())
+    !builtin::may_have_network(&facts.view.control_plane.spec)
         && machines.iter().all(|it| it.state != State::Serving)
         && machines
             .iter()

@@ -63,6 +63,8 @@ pub enum Cause {
     DatabaseFilling,
     BackupFailing,
     ComponentUnready,
+    AddonUnready,
+    PoliciesNotEnforced,
     DnsCrowded,
     OperatorAlone,
     EndpointHostGone,

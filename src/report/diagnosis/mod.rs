@@ -1,8 +1,10 @@
 //! The one diagnosis: facts go in, and findings come out. Consequences fold into their cause.
 //!
 //! `machine` gives each machine a state, and `faults` explains the broken ones. `cluster` has what stops everything, `changes`
-//! what is planned, and `upkeep` the rest. `outage` takes over when no object can be read. `shell` writes the commands.
+//! what is planned, `addons` what is optional, and `upkeep` the rest. `outage` takes over when no object can be read.
+//! `shell` writes the commands.
 
+mod addons;
 mod changes;
 mod cluster;
 mod facts;
@@ -24,6 +26,7 @@ pub use self::outage::{of_api_servers, of_outage, of_restore};
 pub use self::shell::{Flags, Shell, is_script};
 pub use self::upkeep::unprotected;
 use super::{Phase, find};
+use crate::builtin;
 use crate::conditions::{ETCD_HEALTHY, Reason, STALLED, true_reason};
 
 pub struct Diagnosis<'a> {
@@ -67,12 +70,13 @@ fn findings(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Vec<Finding> {
         found.retain(|it| {
             !matches!(
                 it.cause,
-                Cause::NodeNotReady | Cause::PodFailing | Cause::PortBlocked
+                Cause::NodeNotReady | Cause::PodFailing | Cause::AddonUnready | Cause::PortBlocked
             )
         });
     }
     let has = |causes: &[Cause]| found.iter().any(|it| causes.contains(&it.cause));
     let has_failing_pods = is_endpoint_down || has(&[Cause::PodFailing, Cause::NoNetwork]);
+    let has_failing_addon = has(&[Cause::AddonUnready]);
     let is_held_by_machine = has(&[
         Cause::MachineDown,
         Cause::KubeletDown,
@@ -95,18 +99,30 @@ fn findings(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Vec<Finding> {
                 .filter_map(|pool| changes::of_pool(facts, pool, machines)),
         );
         found.extend(upkeep::all(facts));
-        let status = view
-            .status()
-            .filter(|it| !has_failing_pods && it.ready_replicas > Some(0));
-        // They are listed with causes before their effects.
-        found.extend(
-            status
-                .into_iter()
-                .flat_map(|it| &it.components)
-                .find_map(|it| upkeep::of_component(facts, it, machines)),
-        );
+        found.extend(addons::all(facts));
+        if !has_failing_pods {
+            found.extend(of_components(facts, machines, has_failing_addon));
+        }
     }
     found.extend(endpoint);
     found.extend(cluster::of_operator(facts));
     found
+}
+
+/// The first component that lacks pods. They are listed with causes before their effects.
+fn of_components(
+    facts: &Facts<'_>,
+    machines: &[Machine<'_>],
+    has_failing_addon: bool,
+) -> Option<Finding> {
+    let spec = &facts.view.control_plane.spec;
+    let status = facts
+        .view
+        .status()
+        .filter(|it| it.ready_replicas > Some(0))?;
+    (status.components.iter())
+        .filter(|it| {
+            !has_failing_addon || builtin::optional_owner(spec, &it.namespace, &it.name).is_none()
+        })
+        .find_map(|it| upkeep::of_component(facts, it, machines))
 }

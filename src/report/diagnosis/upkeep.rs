@@ -5,6 +5,7 @@ use std::time::Duration;
 use jiff::SignedDuration;
 use kube::ResourceExt;
 
+use super::addons;
 use super::facts::Facts;
 use super::finding::{Cause, Finding};
 use super::machine::{Machine, State};
@@ -221,8 +222,11 @@ pub(super) fn of_component(
     let lack = format!("{name} has {ready} of {desired} pods ready");
     Some(match only_node {
         _ if is_short && is_starting => Finding::new(Cause::Working, lack),
-        _ if is_short => Finding::new(Cause::ComponentUnready, lack)
-            .advise("look at the pods", kubectl(&["get", "pods", "-o", "wide"])),
+        _ if is_short => {
+            let finding = Finding::new(Cause::ComponentUnready, lack)
+                .advise("look at the pods", kubectl(&["get", "pods", "-o", "wide"]));
+            addons::attribute(facts, namespace, name, finding)
+        }
         _ if away > 0 || is_starting => return None,
         Some(node) => Finding::new(Cause::DnsCrowded, format!("DNS depends on {node} alone"))
             .advise(

@@ -5,6 +5,7 @@ use std::fs;
 use anyhow::{Context, Result, ensure};
 use testbed::machine::Machine;
 use testbed::rootfs::Software;
+use testbed::rootfs::addons::FLANNEL;
 use testbed::servers::Servers;
 use testbed::wait::{Hopeless, block_until};
 
@@ -14,7 +15,6 @@ use crate::workloads;
 
 const PASSWORD: &str = "it's $ecret";
 const INIT: &str = "init ubuntu@10.0.0.{11,12,13} --worker ubuntu@10.0.0.14 --virtual-ip 10.0.0.10";
-const FLANNEL: &str = "ghcr.io/flannel-io/flannel:v0.28.4";
 /// `kubeadm reset` leaves Flannel's device, which keeps its port.
 const ADD_OLD_DEVICE: &str = "ip link add flannel.1 up type vxlan id 1 dstport 8472 dev eth0";
 
@@ -59,7 +59,7 @@ pub fn firewalls_and_a_proxy(site: &Site) -> Result<()> {
     ))?;
     let listed = site.run("seedbed render --downloads -f cluster.yaml")?;
     ensure!(
-        listed.contains(&format!("image {FLANNEL}"))
+        listed.contains(&format!("image {}", FLANNEL.reference()))
             && listed.contains("file https://198.18.0.3/kubelet.sha256"),
         "{listed}"
     );
@@ -183,7 +183,10 @@ fn serve_registry_and_proxy(jump: &Machine) -> Result<()> {
          systemctl restart docker-registry tinyproxy &&
          systemd-run -q socat OPENSSL-LISTEN:443,bind=127.0.0.1,fork,verify=0,cert=/srv/mirror.pem TCP:127.0.0.1:5000",
     )?;
-    for image in [FLANNEL, &Software::built()?.tags.pause_reference()] {
+    for image in [
+        FLANNEL.reference(),
+        Software::built()?.tags.pause_reference(),
+    ] {
         let (_, path) = image.split_once('/').context("no registry")?;
         let push =
             format!("ctr -n k8s.io images push --local --plain-http 127.0.0.1:5000/{path} {image}");
@@ -217,7 +220,8 @@ fn fails_once(site: &Site) -> Result<String> {
 fn joins_another_cluster(site: &Site) -> Result<()> {
     let reset = with_password("reset prod-workers server-4 -n clusters --yes");
     site.run(&reset)?;
-    site.run(r"kubectl -n clusters get configmap prod-network -o 'jsonpath={.data.flannel\.yaml}' >plugin.yaml && yes '# A long manifest.' | head -n 99999 >>plugin.yaml")?;
+    site.run("sed /metrics-server/d cluster.yaml | seedbed render -f - -o rendered")?;
+    site.run("sed -n '/^# The names and the selector/,$p' rendered/controlplane-prod/workload-objects.yaml >plugin.yaml && yes '# A long manifest.' | head -n 99999 >>plugin.yaml")?;
     let init = with_password(
         "init ubuntu@10.0.0.14 --name other --cni plugin.yaml --network 10.0.0.0/24 --proxy 10.0.0.3:8888 --registry-mirror registry.k8s.io=http://10.0.0.3:5000",
     );

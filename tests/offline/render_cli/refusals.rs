@@ -238,7 +238,7 @@ fn what_breaks_a_rule_of_the_crd_is_refused() {
         ),
         (
             "addons: [{name: cni}]",
-            "spec.addons[0]: content or contentFrom must be given",
+            "spec.addons[0]: builtin, content or contentFrom must be given",
         ),
     ] {
         let error = refusal(|text| text.replacen("spec:", &format!("spec:\n  {field}"), 1));

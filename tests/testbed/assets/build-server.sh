@@ -76,6 +76,7 @@ cat >usr/local/bin/fit-to-testbed <<END
 sed -i -e 's|^  version: .*|  version: $(srv/mirror/kubelet --version | cut -d' ' -f2)|' \\
     -e '$versioned' -e 's|^    installation: {}|    installation:$installation|' \\
     -e 's|^      url: {}|      url: {template: https://$mirror/kubelet}|' \\
+    -e '/name: network-policies/d' \\
     -e 's|^  addons:|  kubeProxy:\\n    config: {conntrack: {maxPerCore: 0}}\\n&|' "\$1"
 END
 chmod 0755 usr/local/bin/fit-to-testbed

@@ -19,6 +19,7 @@ use super::images::archive::hex;
 use super::images::content;
 use super::mirror::Mirror;
 use super::process::{Process, Spawn};
+use super::rootfs::addons::{FLANNEL, NETWORK_POLICIES};
 use super::rootfs::{self, Software, stock};
 use super::state::StateDir;
 use super::wait::{LIMIT, block_until};
@@ -216,12 +217,17 @@ fn serve_images(
         ensure!(registry.log_tail().contains("listening on"));
         Ok(())
     })?;
-    let [ours, flannel] = ["images.tar", "flannel.tar"].map(|name| state.join(name));
+    let [ours, flannel, policies] =
+        ["images.tar", "flannel.tar", "policies.tar"].map(|name| state.join(name));
     rootfs::write_images(software, &ours)?;
-    rootfs::write_flannel(&flannel)?;
+    FLANNEL.write(&flannel)?;
+    NETWORK_POLICIES.write(&policies)?;
     let images = content::images(&software.tags).into_iter();
     let images = images.map(|image| (&ours, image.reference));
-    for (archive, reference) in images.chain([(&flannel, rootfs::FLANNEL.to_owned())]) {
+    for (archive, reference) in images.chain([
+        (&flannel, FLANNEL.reference()),
+        (&policies, NETWORK_POLICIES.reference()),
+    ]) {
         let (_, path) = reference.split_once('/').context("no registry")?;
         let mut skopeo = netns::command(Some(namespace), "skopeo");
         skopeo.args([

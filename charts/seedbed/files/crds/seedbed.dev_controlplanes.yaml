@@ -58,8 +58,38 @@ spec:
               addons:
                 description: Manifests for the workload cluster, such as its network plugin, applied in order. Their objects are never deleted.
                 items:
-                  description: Manifests that the operator applies to the workload cluster. Set either `content` or `contentFrom`.
+                  description: Manifests that the operator applies to the workload cluster. Set one of `builtin`, `content` and `contentFrom`.
                   properties:
+                    builtin:
+                      description: An addon whose manifests Seedbed renders.
+                      properties:
+                        imageRepository:
+                          description: "Repository of its image. Default: `spec.imageRepository` if that names a mirror, or else the repository of its makers."
+                          maxLength: 255
+                          minLength: 1
+                          type: string
+                          x-kubernetes-validations:
+                          - message: imageRepository must be a registry and path without scheme, tag and trailing '/', such as registry.example.net:5000/kubernetes
+                            rule: self.matches('^[a-z0-9]+(([._]|__|-+)[a-z0-9]+)*(:[0-9]{1,5})?(/[a-z0-9]+(([._]|__|-+)[a-z0-9]+)*)*$')
+                        name:
+                          description: "flannel: the pod network. network-policies: enforces NetworkPolicies. metrics-server: serves `kubectl top` and autoscalers."
+                          enum:
+                          - flannel
+                          - network-policies
+                          - metrics-server
+                          type: string
+                        version:
+                          description: Tag of its image, such as `v0.29.0`. Only you change it; `seedbed plan` names newer ones.
+                          maxLength: 32
+                          minLength: 1
+                          type: string
+                          x-kubernetes-validations:
+                          - message: version must be a release of the addon, such as v0.29.0
+                            rule: self.matches('^v[0-9]{1,9}[.][0-9]{1,9}[.][0-9]{1,9}$')
+                      required:
+                      - name
+                      - version
+                      type: object
                     content:
                       description: Objects as YAML documents, as for `kubectl apply`.
                       maxLength: 262144
@@ -136,8 +166,8 @@ spec:
                   - name
                   type: object
                   x-kubernetes-validations:
-                  - message: content or contentFrom must be given, and not both; keep one
-                    rule: has(self.content) != has(self.contentFrom)
+                  - message: builtin, content or contentFrom must be given, and only one of them; keep one
+                    rule: "[has(self.builtin), has(self.content), has(self.contentFrom)].exists_one(x, x)"
                 maxItems: 32
                 type: array
                 x-kubernetes-list-map-keys:
@@ -2023,7 +2053,7 @@ spec:
                   description: What has become of an addon.
                   properties:
                     hash:
-                      description: "Hash of the content that was last applied whole. Absent: none was."
+                      description: "Hash of the content that was last applied whole, or of the settings of a built-in addon. Absent: none was."
                       maxLength: 64
                       type: string
                     message:
@@ -2176,7 +2206,7 @@ spec:
                     type: object
                 type: object
               components:
-                description: kube-proxy, the DaemonSets of the network plugin, CoreDNS, and an operator that runs in this cluster.
+                description: kube-proxy, the DaemonSets of the network plugin, CoreDNS, the built-in addons, and an operator that runs in this cluster.
                 items:
                   description: A DaemonSet or Deployment that the whole cluster depends on.
                   properties:
@@ -2272,7 +2302,7 @@ spec:
                 maxLength: 16
                 type: string
               failingPods:
-                description: Pods of kube-proxy, the network plugin or CoreDNS that crash or cannot start, one for each of these.
+                description: Pods of the `components` that crash or cannot start, one for each of these.
                 items:
                   description: A pod of the workload cluster that crashes or cannot start.
                   properties:
@@ -2715,6 +2745,9 @@ spec:
                 type: string
               selfHosted:
                 description: The operator runs in the cluster of this control plane.
+                type: boolean
+              unenforcedNetworkPolicies:
+                description: True if the cluster has NetworkPolicies, Seedbed's Flannel, and no DaemonSet that could enforce them.
                 type: boolean
               version:
                 description: "Version that all machines run: their API servers, not their kubelets. While an upgrade is under way, some run a later\none."

@@ -37,6 +37,7 @@ fn drafted(
         workers,
         network: None,
         plugin: &Plugin::Flannel,
+        without: &[],
         proxy: None,
         mirrors: &[],
     };
@@ -220,6 +221,7 @@ fn another_plugin_arrives_whole_whatever_its_size() {
     let (written, _) = drafted(&behind_nat(), |usual, draft| {
         draft(Cluster {
             plugin: &Plugin::None,
+            without: &[BuiltinName::MetricsServer],
             ..usual
         })
     })
@@ -244,7 +246,10 @@ fn machines_get_what_kubeadm_would_detect() {
     });
     assert_eq!(json!(spec.machines[0]), first);
     assert_eq!((spec.replicas, spec.machines.len()), (3, 4));
-    assert_eq!(json!(spec.kubelet)["config"], json!({"failSwapOn": false}));
+    assert_eq!(
+        json!(spec.kubelet)["config"],
+        json!({"failSwapOn": false, "serverTLSBootstrap": true})
+    );
     assert_eq!(
         json!(spec.network)["serviceCIDRs"],
         json!(["172.29.0.0/16"])

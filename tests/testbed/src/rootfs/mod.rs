@@ -4,6 +4,7 @@
 //!
 //! Nothing here may contain what a user's machine gets from Seedbed: kubelet drop-in, kubelet config, manifests, certificates.
 //! The files of a node are in `assets/node`.
+pub mod addons;
 mod server;
 pub mod stock;
 mod store;
@@ -19,7 +20,7 @@ use std::{
 use anyhow::{Context, Result};
 use sha2::{Digest, Sha256};
 
-pub use self::server::{FLANNEL, downloads, write_flannel};
+pub use self::server::downloads;
 use super::{
     build::{self, Component},
     cache,

@@ -1,36 +1,39 @@
 //! The layer of a plain server, in place of that of a node.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::Result;
 
 use super::super::build;
-use super::super::images::archive::{Image, Layer, write_archive};
-use super::super::images::userland;
 use super::super::progress;
+use super::addons::{FLANNEL, METRICS_SERVER};
 use super::{NODE_FILES, Rootfs, Software, cached, parent_made, stamp};
 
 const SCRIPT: &str = include_str!("../../assets/build-server.sh");
-/// As `seedbed init` names it.
-pub const FLANNEL: &str = "ghcr.io/flannel-io/flannel:v0.28.4";
 
 impl Rootfs {
     /// The same system with SSH, and without cloud-init, a runtime and a kubelet. It still has the images.
     pub fn of_servers(&self, software: &Software) -> Result<Self> {
-        let (downloads, flannel) = (downloads(software)?, flannel()?);
+        let downloads = downloads(software)?;
         let is_shared = |path: &str| {
             ["testbed-machine", "default/", "testbed.conf"]
                 .iter()
                 .any(|it| path.contains(it))
         };
         let files = NODE_FILES.into_iter().filter(|(path, ..)| is_shared(path));
-        let mut key = vec![SCRIPT.to_owned(), include_str!("server.rs").to_owned()];
+        let mut key = Vec::from(
+            [SCRIPT, include_str!("server.rs"), include_str!("addons.rs")].map(str::to_owned),
+        );
         key.extend(files.clone().map(|(_, content, _)| content.to_owned()));
-        for path in [&downloads, &self.base, &flannel] {
+        for path in [
+            &downloads,
+            &self.base,
+            &FLANNEL.program()?,
+            &METRICS_SERVER.program()?,
+        ] {
             key.push(stamp(path)?);
         }
         let key: Vec<&str> = key.iter().map(String::as_str).collect();
@@ -42,7 +45,8 @@ impl Rootfs {
             }
             let mirror = parent_made(folder, "srv/mirror")?;
             progress::output(Command::new("cp").arg("-r").args([&downloads, &mirror]))?;
-            write_flannel(&folder.join("srv/flannel.tar"))?;
+            FLANNEL.write(&folder.join("srv/flannel.tar"))?;
+            METRICS_SERVER.write(&folder.join("srv/metrics-server.tar"))?;
             let mut build = Command::new("bash");
             build
                 .args(["-c", SCRIPT, "build-server.sh"])
@@ -81,45 +85,4 @@ pub fn downloads(software: &Software) -> Result<PathBuf> {
             .args([folder, &containerd, &base, &kubelet]);
         progress::output(&mut pack).map(drop)
     })
-}
-
-fn flannel() -> Result<PathBuf> {
-    let folder = cached(
-        "flannel",
-        &[include_str!("../../go/flannel.sh")],
-        |folder| {
-            let mut build = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/go/flannel.sh"));
-            progress::run(
-                "build flanneld",
-                build.arg(folder),
-                &folder.with_extension("log"),
-            )
-        },
-    )?;
-    Ok(folder.join("flanneld"))
-}
-
-/// Writes an archive with Flannel's image. As the official one, it has busybox and iptables.
-pub fn write_flannel(archive: &Path) -> Result<()> {
-    let (base, flanneld) = (&super::base()?, flannel()?);
-    let tools = userland::layer(base, &["/usr/bin/busybox"], &[])?;
-    let link = |layer: Layer, applet| layer.symlink(&format!("usr/bin/{applet}"), "busybox");
-    let tools = ["sh", "cat", "mv", "sleep"].into_iter().fold(tools, link);
-    let own = tools
-        .directory("tmp", 0o1777)
-        .file("opt/bin/flanneld", flanneld);
-    let layers = BTreeMap::from([
-        (
-            "packet-filter".to_owned(),
-            super::content::packet_filter(base)?,
-        ),
-        ("flannel".to_owned(), own),
-    ]);
-    let image = Image {
-        reference: FLANNEL.to_owned(),
-        layers: vec!["packet-filter".to_owned(), "flannel".to_owned()],
-        entrypoint: vec!["/opt/bin/flanneld".to_owned()],
-        user: String::new(),
-    };
-    write_archive(archive, &layers, &[image])
 }

@@ -1,3 +1,4 @@
+# The names and the selector are those of the ConfigMap that `seedbed init` printed in 0.2, so that a cluster can move over.
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: flannel, namespace: kube-system}
@@ -20,6 +21,7 @@ apiVersion: apps/v1
 kind: DaemonSet
 metadata: {name: flannel, namespace: kube-system}
 spec:
+  minReadySeconds: 10
   selector:
     matchLabels: {app: flannel}
   template:
@@ -33,32 +35,44 @@ spec:
       - operator: Exists
       containers:
       - name: flannel
-        image: ghcr.io/flannel-io/flannel:v0.28.4
+        image: <IMAGE>
         command:
         - /bin/sh
         - -ec
         - |
-          echo '{RANGES, "Backend": {"Type": "vxlan"}}' >/tmp/net.json
-          # Once this Node has its range, the standard plugins give pods addresses out of it.
+          echo '<NETWORK>' >/tmp/net.json
+          # Once this Node has its ranges, the standard plugins give pods addresses out of them.
           (
             until [ -s /tmp/subnet.env ]; do sleep 1; done
             . /tmp/subnet.env
-            gateway=${FLANNEL_SUBNET%/*}
-            last=${gateway##*[.:]}
-            range=${gateway%"$last"}$((last - 1))/${FLANNEL_SUBNET#*/}
+            for subnet in $FLANNEL_SUBNET $FLANNEL_IPV6_SUBNET; do
+              gateway=${subnet%/*}
+              last=${gateway##*[.:]}
+              ranges="${ranges:+$ranges, }[{\"subnet\": \"${gateway%"$last"}$((last - 1))/${subnet#*/}\"}]"
+            done
             cat >/etc/cni/net.d/.new <<END
           {"cniVersion": "1.0.0", "name": "pods", "plugins": [
             {"type": "bridge", "isGateway": true, "forceAddress": true, "hairpinMode": true, "mtu": $FLANNEL_MTU,
-             "ipam": {"type": "host-local", "ranges": [[{"subnet": "$range"}]], "routes": [{"dst": "EVERYWHERE"}]}},
+             "ipam": {"type": "host-local", "ranges": [$ranges], "routes": <ROUTES>}},
             {"type": "portmap", "capabilities": {"portMappings": true}}]}
           END
             mv /etc/cni/net.d/.new /etc/cni/net.d/10-seedbed.conflist
+            : >/tmp/ready
           ) &
-          exec /opt/bin/flanneld --kube-subnet-mgr --ip-masq --iface="$HOST_IP" \
+          for address in "${HOST_IPS%,*}" "${HOST_IPS#*,}"; do
+            case $address in *:*) ipv6=$address ;; *) ipv4=$address ;; esac
+          done
+          exec /opt/bin/flanneld --kube-subnet-mgr --ip-masq <ADDRESSES> \
             --net-config-path=/tmp/net.json --subnet-file=/tmp/subnet.env
         env:
         - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
-        - {name: HOST_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
+        - {name: HOST_IPS, valueFrom: {fieldRef: {fieldPath: status.hostIPs}}}
+        # Flannel's /readyz says no more than this, and would take a port on the Node.
+        startupProbe:
+          exec: {command: [cat, /tmp/ready]}
+          periodSeconds: 2
+          timeoutSeconds: 10
+          failureThreshold: 150
         resources:
           requests: {cpu: 50m, memory: 50Mi}
         securityContext:

@@ -1,0 +1,120 @@
+//! The built-in addons: what `init` prints, when they are applied, and what `status` says of them.
+
+use serde_json::{Value, json};
+
+use crate::store::Id;
+use crate::user::{Answers, SERVERS, UP, User, assert_says, with_cluster, with_user};
+
+const ADDONS: [&str; 3] = ["flannel", "network-policies", "metrics-server"];
+
+async fn init(user: &mut User, flags: &str) -> String {
+    let manifest = user
+        .succeeds(format!("init {SERVERS} --recipient KEY {flags}").trim())
+        .await;
+    user.save(&manifest);
+    manifest
+}
+
+fn put(user: &User, id: &Id, mut object: Value) {
+    let mut world = user.world();
+    let now = world.clock.now();
+    object["kind"] = id.kind.into();
+    world.workload().store.put(id, object, now);
+}
+
+#[test]
+fn init_prints_the_addons_that_can_work() {
+    with_user(async |user| {
+        for (flags, wanted) in [
+            ("--without metrics-server", [true, true, false]),
+            ("--without network-policies", [true, false, true]),
+            ("--without flannel", [false, false, true]),
+            ("", [true; 3]),
+        ] {
+            let manifest = init(user, flags).await;
+            assert_eq!(ADDONS.map(|it| manifest.contains(it)), wanted, "{flags}");
+        }
+        user.servers.remove_nft_queue("cp-2");
+        let (passes, said) = user.tries(UP, Answers::Yes).await;
+        assert!(!passes && user.servers.deliveries() == [0; 3], "{said}");
+        assert_says(&said, &["cp-2 lacks nft_queue", "--ignore modules"]);
+        user.succeeds(&format!("{UP} --check --ignore modules"))
+            .await;
+
+        let manifest = init(user, "").await;
+        assert_eq!(ADDONS.map(|it| manifest.contains(it)), [true, false, true]);
+        assert_says(&user.said(), &["198.18.0.12 lacks nft_queue"]);
+    });
+}
+
+#[test]
+fn a_cluster_without_workers_is_open_to_load_balancers_and_is_told_of_unenforced_policies() {
+    with_user(async |user| {
+        init(user, "--virtual-ip 198.18.0.10 --without network-policies").await;
+        user.succeeds(&format!("{UP} --recipient KEY")).await;
+        user.waits(120).await;
+        assert_eq!(user.finds().await, [""; 0]);
+        let nodes = Vec::from_iter(user.world().workload().store.all("Node").cloned());
+        let labels = nodes
+            .iter()
+            .map(|it| it.label("node.kubernetes.io/exclude-from-external-load-balancers"));
+        assert_eq!(Vec::from_iter(labels), [None; 3]);
+
+        let policy = json!({"apiVersion": "networking.k8s.io/v1", "spec": {}});
+        put(user, &Id::new("NetworkPolicy", "default", "deny"), policy);
+        user.waits(150).await;
+        assert_eq!(user.finds().await, ["PoliciesNotEnforced"]);
+        let advice = user.looks().await["findings"][0]["advice"].to_string();
+        let entry = &advice[advice.find('{').unwrap()..=advice.rfind('}').unwrap()];
+        user.edit("  addons:\n", &format!("  addons:\n  - {entry}\n"));
+        let (passes, said) = user.tries(UP, Answers::Yes).await;
+        assert!(passes && !said.contains("warning"), "{said}");
+        assert_eq!(user.finds().await, [""; 0]);
+    });
+}
+
+#[test]
+fn only_an_edit_changes_an_addon() {
+    with_cluster(async |user| {
+        let id = Id::new("DaemonSet", "kube-system", "flannel");
+        let read = |user: &User| user.world().workload().store.get(&id).unwrap().json();
+        // As if another release of Seedbed had applied it.
+        let mut earlier = read(user);
+        earlier["spec"]["minReadySeconds"] = 1.into();
+        put(user, &id, earlier.clone());
+        user.simulation.restart();
+        user.waits(120).await;
+        assert_eq!(read(user)["spec"], earlier["spec"]);
+        assert!(!user.succeeds("plan").await.contains("Seedbed knows"));
+
+        user.edit("v0.29.0", "v0.28.4");
+        user.succeeds(UP).await;
+        assert_says(&user.said(), &["Addon network is applied again"]);
+        assert_says(&read(user).to_string(), &["flannel:v0.28.4"]);
+        for plan in ["plan", "plan -f FILE"] {
+            let note = "spec.addons[network].builtin.version is v0.28.4; Seedbed knows v0.29.0";
+            assert_says(&user.succeeds(plan).await, &[note]);
+        }
+    });
+}
+
+#[test]
+fn an_optional_addon_that_is_refused_holds_up_no_founding_or_rollout() {
+    with_user(async |user| {
+        user.init().await;
+        user.world().denied_name = Some("metrics-server");
+        user.succeeds(&format!("{UP} --recipient KEY")).await;
+        assert_says(
+            &user.said(),
+            &["warning: an optional addon cannot be applied"],
+        );
+        user.adds_an_argument();
+        user.succeeds(UP).await;
+        user.waits(120).await;
+        assert_eq!(user.finds().await, ["AddonUnready"]);
+
+        user.world().denied_name = None;
+        user.waits(120).await;
+        assert_eq!(user.finds().await, [""; 0]);
+    });
+}
