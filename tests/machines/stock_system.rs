@@ -5,10 +5,11 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
-use serde_json::json;
+use anyhow::{Result, bail, ensure};
+use serde_json::{Value, json};
 use testbed::build::NEXT_CONTAINERD;
 use testbed::images::content::TOOLS_IMAGE;
+use testbed::rootfs::addons::NETWORK_POLICIES;
 use testbed::rootfs::stock;
 use testbed::vm::{SERVER, Vm};
 use testbed::wait::block_until;
@@ -41,6 +42,7 @@ const PATIENCE: &str = "  patches:
 ";
 const LEASE: &str = "[{name: leader-elect-lease-duration, value: 90s}, \
     {name: leader-elect-renew-deadline, value: 80s}, {name: leader-elect-retry-period, value: 10s}]";
+const POLICIES: &str = "network-policies, version: ";
 
 #[test]
 fn a_cluster_comes_up_and_survives_a_power_cut() -> Result<()> {
@@ -49,10 +51,12 @@ fn a_cluster_comes_up_and_survives_a_power_cut() -> Result<()> {
     let mut vm = Vm::create(&state, &program)?;
     vm.boot()?;
     let done = comes_up(&state, &vm).and_then(|()| {
+        enforces_policies(&vm)?;
         upgrades_containerd(&vm)?;
         vm.cut_power()?;
         vm.boot()?;
-        serves(&vm)
+        serves(&vm)?;
+        keeps_the_stranger_out(&vm)
     });
     if let Err(error) = done {
         let pods = run(&vm, "kubectl get pods -A -o wide --request-timeout=30s");
@@ -89,7 +93,7 @@ fn comes_up(state: &StateDir, vm: &Vm) -> Result<()> {
     let version = Component::Kubernetes.version()?;
     let manifest = run(
         vm,
-        &format!("seedbed init {SERVER} --kubernetes-version v{version}"),
+        &format!("seedbed init {SERVER} --kubernetes-version v{version} --without metrics-server"),
     )?;
     let fitted = |line: &str| match line.split_once(": {version: ") {
         Some((field, version)) => {
@@ -98,6 +102,9 @@ fn comes_up(state: &StateDir, vm: &Vm) -> Result<()> {
             format!("{field}: {download}\n")
         }
         None if line == "  addons:" => format!("{}{line}\n", PATIENCE.replace("LEASE", LEASE)),
+        None if let Some((start, _)) = line.split_once(POLICIES) => {
+            format!("{start}{POLICIES}{}}}}}\n", NETWORK_POLICIES.version)
+        }
         None => format!("{line}\n"),
     };
     fs::write(
@@ -117,6 +124,7 @@ fn comes_up(state: &StateDir, vm: &Vm) -> Result<()> {
     for (name, command) in [
         ("web", "httpd -f -p 8080 -h /etc"),
         ("client", "sleep 86400"),
+        ("stranger", "sleep 86400"),
     ] {
         let container = json!({"name": name, "image": TOOLS_IMAGE, "args": command.split(' ').collect::<Vec<_>>()});
         let pod = json!({
@@ -130,6 +138,65 @@ fn comes_up(state: &StateDir, vm: &Vm) -> Result<()> {
     serves(vm)?;
     // The pods' images were pulled a moment ago. A real server's disk would have them by now.
     vm.on_server("sync").map(drop)
+}
+
+/// The policies stay for the rest of the test.
+fn enforces_policies(vm: &Vm) -> Result<()> {
+    let add = |name: &str, spec: Value| {
+        let policy = json!({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": name}, "spec": spec});
+        run(vm, &format!("kubectl apply -f - <<<'{policy}'"))
+    };
+    let app = |name: &str| json!({"matchLabels": {"app": name}});
+    awaits_call(vm, "stranger", Call::Answered)?;
+    add("deny", json!({"policyTypes": ["Ingress", "Egress"]}))?;
+    awaits_call(vm, "client", Call::Unresolved)?;
+
+    let dns = json!({"ports": [{"protocol": "UDP", "port": 53}]});
+    let web = json!({"to": [{"podSelector": app("web")}]});
+    add(
+        "out",
+        json!({"policyTypes": ["Egress"], "egress": [dns, web]}),
+    )?;
+    awaits_call(vm, "client", Call::Dropped)?;
+
+    add(
+        "in",
+        json!({"podSelector": app("web"), "ingress": [{"from": [{"podSelector": app("client")}]}]}),
+    )?;
+    keeps_the_stranger_out(vm)
+}
+
+/// The client's calls show that the network works before and after.
+fn keeps_the_stranger_out(vm: &Vm) -> Result<()> {
+    awaits_call(vm, "client", Call::Answered)?;
+    awaits_call(vm, "stranger", Call::Dropped)?;
+    awaits_call(vm, "client", Call::Answered)
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Call {
+    Answered,
+    Unresolved,
+    Dropped,
+}
+
+/// Waits until a pod's call to the Service `web` ends like this.
+fn awaits_call(vm: &Vm, pod: &str, wanted: Call) -> Result<()> {
+    let curl = "curl -s -m 15 -o /dev/null -w '%{exitcode} %{time_namelookup}' http://web.default.svc.cluster.local./passwd";
+    block_until(&format!("a call of {pod} to be {wanted:?}"), LIMIT, || {
+        let said = run(
+            vm,
+            &format!("kubectl exec {pod} --request-timeout=90s -- {curl} || true"),
+        )?;
+        let found = match said.split_once(' ') {
+            Some(("0", _)) => Call::Answered,
+            Some(("6", _) | ("28", "0.000000")) => Call::Unresolved,
+            Some(("28", _)) => Call::Dropped,
+            _ => bail!("curl has said {said:?}"),
+        };
+        ensure!(found == wanted, "it is {found:?}");
+        Ok(())
+    })
 }
 
 /// Under a real systemd with cgroup v2, a restart of containerd must not take its containers along.
