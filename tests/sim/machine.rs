@@ -337,7 +337,15 @@ impl Machine {
             .filter(|_| self.is_on && !self.is_api_server_down)
     }
 
-    /// The server that runs at a port. Kubelets are left out, because they sign their own certificates.
+    /// When the certificate expires that its kubelet has reloaded. `None`: it signs its own, or is too old to reload one.
+    pub fn kubelet_expiry(&self) -> Option<Timestamp> {
+        let path = self
+            .disk
+            .value("/var/lib/kubelet/config.yaml", "tlsCertFile: ")?;
+        valid_until(&self.disk.read(path)?).filter(|_| &*self.kubelet_version >= "v1.36")
+    }
+
+    /// The server that runs at a port. Kubelets are left out.
     pub fn listener(&self, port: u16) -> Option<&Listener> {
         let member = self
             .servers

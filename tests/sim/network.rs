@@ -235,7 +235,9 @@ impl Dialer for Shared {
         Box::pin(async move {
             let world = self.lock();
             match accept(&world, at)? {
-                (_, machine, None) => Ok(machine.booted_at + KUBELET_VALIDITY),
+                (_, machine, None) => Ok(machine
+                    .kubelet_expiry()
+                    .unwrap_or(machine.booted_at + KUBELET_VALIDITY)),
                 (.., Some(listener))
                     if ca_pem.is_none_or(|ca_pem| listener.is_signed_by(ca_pem)) =>
                 {
