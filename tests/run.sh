@@ -236,6 +236,13 @@ for suite in "${wanted[@]}"; do
         echo "the suite $suite takes hours; run it with make soak GROUP=$suite" >&2
         exit 1
     fi
+    known=$(steps_of "$suite" | xargs) || true
+    for step in ${known:+${STEPS:-}}; do
+        if [[ " $known " != *" $step "* ]]; then
+            echo "the suite $suite has no step $step; choose from: $known" >&2
+            exit 1
+        fi
+    done
 done
 mapfile -t wanted < <(suites | grep -xF "$(printf '%s\n' "${wanted[@]}")")
 mapfile -t targets < <(targets_of "${wanted[@]}" | grep -vx membership_search)

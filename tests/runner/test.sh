@@ -124,6 +124,8 @@ RESUME=1 expect "0: 2 passed, 0 failed" flannel machines
 
 # Mistakes fail the run.
 expect "1: 0 passed, 1 failed" "" no_such_suite
+STEPS="one tow" expect "1: 0 passed, 1 failed" "" life
+says "has no step tow; choose from: one two"
 expect "1: 0 passed, 1 failed" "" soak-clocks
 SEEDBED_SOAK=1 expect "0: 1 passed, 0 failed" renewal soak-clocks
 echo '#[test] fn forgotten() {}' >>tests/e2e.rs
