@@ -4,10 +4,10 @@ use std::borrow::Cow;
 use std::fmt::Debug;
 
 use k8s_openapi::NamespaceResourceScope;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
+use kube::Resource;
 use kube::api::PostParams;
 use kube::core::Request;
-use kube::{Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -52,12 +52,11 @@ where
 {
     let mut written = None;
     if stored != Some(status) {
-        let version = object.resource_version();
-        let first = write(object, version, status, context).await;
+        let first = write(object.meta().clone(), status, context).await;
         written = Some(match first {
             Err(error) if fence == Fence::Uid && error.class() == ErrorClass::Conflict => {
                 let stored = context.stored(object).await?.ok_or(error)?;
-                write(object, stored.resource_version, status, context).await?
+                write(stored, status, context).await?
             }
             done => done?,
         });
@@ -82,13 +81,9 @@ where
 }
 
 /// Replaces the whole status, under the version and the UID that were read. With server-side apply, fields that others have
-/// written, by hand or from a backup, would stay forever.
-async fn write<K, S>(
-    object: &K,
-    version: Option<String>,
-    status: &S,
-    context: &Context,
-) -> Result<K, Error>
+/// written, by hand or from a backup, would stay forever. The metadata goes along whole, because an API server of 1.34 forgets
+/// who has applied the labels and annotations that the request lacks.
+async fn write<K, S>(mut metadata: ObjectMeta, status: &S, context: &Context) -> Result<K, Error>
 where
     K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
         + Clone
@@ -96,13 +91,9 @@ where
         + DeserializeOwned,
     S: Serialize,
 {
-    let name = object.name_any();
-    let namespace = object.namespace().unwrap_or_default();
-    let mut metadata = json!({ "name": name, "namespace": namespace, "uid": object.uid() });
-    // Omitted instead of null: the API server takes null for a version, which no object has.
-    if let Some(version) = version {
-        metadata["resourceVersion"] = json!(version);
-    }
+    let name = metadata.name.clone().unwrap_or_default();
+    let namespace = metadata.namespace.clone().unwrap_or_default();
+    metadata.managed_fields = None;
     let body = json!({
         "apiVersion": K::api_version(&()),
         "kind": K::kind(&()),

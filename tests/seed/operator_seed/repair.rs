@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
-use kube::api::{DeleteParams, ListParams};
-use seedbed::crd::EtcdCluster;
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
+use seedbed::crd::{ControlPlane, EtcdCluster};
 use serde_json::json;
 use testbed::wait::until;
 
@@ -79,6 +79,37 @@ fn edits_and_deletions_are_put_back() {
             if !["prod-m-1-certs", "prod-m-1", "prod-kubeconfig"].contains(&name.as_str()) {
                 ensure!(now[name] == *data, "{name} has changed");
             }
+        }
+        operator.stop().await
+    });
+}
+
+#[test]
+fn whoever_has_applied_a_label_or_annotation_can_remove_it() {
+    SeedStage::run("operator", async |stage| {
+        let space = Space::new(stage, "applied").await?;
+        let operator = Operator::start(&space, "one", &[]).await?;
+        publish(&space, &["prod".to_owned()]).await?;
+        let api = space.api::<ControlPlane>();
+        let apply = async |marks| {
+            let object = json!({
+                "apiVersion": "seedbed.dev/v1alpha1", "kind": "ControlPlane",
+                "metadata": {"labels": marks, "annotations": marks},
+                "spec": {"imageRepository": "example.net/k8s"},
+            });
+            let flux = PatchParams::apply("flux").force();
+            api.patch("prod", &flux, &Patch::Apply(object)).await
+        };
+        let applied = apply(json!({"team": "a", "tier": "b"})).await?;
+        until("a new status", async || {
+            let status = api.get("prod").await?.status.unwrap_or_default();
+            ensure!(status.observed_generation == applied.metadata.generation);
+            Ok(())
+        })
+        .await?;
+        let now = apply(json!({"tier": "b"})).await?;
+        for marks in [now.labels(), now.annotations()] {
+            ensure!(!marks.contains_key("team"), "{marks:?}");
         }
         operator.stop().await
     });
