@@ -8,6 +8,7 @@ use serde_json::json;
 
 use crate::crd::{Addon, Builtin, BuiltinName, ControlPlaneSpec};
 use crate::domain::show;
+use crate::machine::programs::numbers;
 use crate::versions::DEFAULT_REPOSITORY;
 
 #[cfg(test)]
@@ -104,11 +105,6 @@ pub fn newer(spec: &ControlPlaneSpec) -> impl Iterator<Item = String> {
             format!("spec.addons[{addon}].builtin.version is {version}; Seedbed knows {newest}")
         })
     })
-}
-
-fn numbers(version: &str) -> Option<Vec<u32>> {
-    let parts = version.strip_prefix('v')?.split('.');
-    parts.map(|part| part.parse().ok()).collect()
 }
 
 pub struct Rendered {

@@ -10,6 +10,7 @@ use crate::builtin;
 use crate::crd::BuiltinName;
 use crate::domain::show;
 use crate::machine::proxy;
+use crate::manifests::signs_itself;
 use crate::ops::machines::{self, Rendered};
 use crate::ops::manifest::{Manifest, title};
 use crate::ops::objects::Objects;
@@ -127,10 +128,10 @@ impl Found {
 
     /// The built-in metrics-server verifies kubelets.
     fn kubelets(&mut self, manifest: &Manifest, objects: &Objects) {
-        let config = &objects.control_planes[0].kubelet.config;
-        let is_signed = config.get("serverTLSBootstrap") == Some(&true.into())
-            || config.contains_key("tlsCertFile");
-        if !is_signed && builtin::has(&manifest.control_planes[0].spec, BuiltinName::MetricsServer)
+        let resolved = &objects.control_planes[0];
+        let mut machines = resolved.machines.iter();
+        if machines.any(|machine| signs_itself(resolved, machine))
+            && builtin::has(&manifest.control_planes[0].spec, BuiltinName::MetricsServer)
         {
             let text = "spec.addons: metrics-server refuses kubelets that sign their own certificates; set serverTLSBootstrap: true \
                         in spec.kubelet.config";

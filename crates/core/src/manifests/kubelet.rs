@@ -175,7 +175,7 @@ pub(crate) fn unpatched_faults<'a, M: Into<Host<'a>>>(
 }
 
 /// Whether the kubelet of this control-plane machine signs its own serving certificate, which nobody can verify.
-pub(crate) fn signs_itself(control_plane: &ControlPlane, machine: &Machine) -> bool {
+pub fn signs_itself(control_plane: &ControlPlane, machine: &Machine) -> bool {
     let Ok(config) = machine_configuration(control_plane, machine.into()) else {
         // That is reported elsewhere.
         return false;
