@@ -82,7 +82,7 @@ pub(super) struct Init {
     #[arg(long = "registry-mirror", value_name = "REGISTRY=URL")]
     mirrors: Vec<Mirror>,
 
-    /// Kubernetes version, such as v1.36.2, or 1.36 for its newest patch. Default: the newest that Seedbed knows.
+    /// Kubernetes version, such as v1.36.2, or 1.36 for its newest patch. Default: 1.37.
     #[arg(long, value_name = "VERSION", value_parser = version)]
     kubernetes_version: Option<KubeVersion>,
 
@@ -143,8 +143,7 @@ pub(super) async fn init(
         facts,
     });
     let servers: Vec<Server<'_>> = servers.collect();
-    let newest = || versions::newest_of(*versions::supported_minors().last()?);
-    let version = args.kubernetes_version.or_else(newest);
+    let version = args.kubernetes_version.unwrap_or(versions::DEFAULT_VERSION);
     let recipients: Vec<String> = identity::or_own(context, args.recipients)?
         .iter()
         .map(ToString::to_string)
@@ -169,7 +168,7 @@ pub(super) async fn init(
         recipients: &recipients,
         name: &name,
         namespace: &args.namespace,
-        version: version.ok_or("give --kubernetes-version")?,
+        version,
         virtual_ip: args.virtual_ip,
         endpoint: args.endpoint.as_deref(),
         control_plane: &servers[..args.hosts.len()],

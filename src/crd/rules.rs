@@ -45,7 +45,7 @@ pub const LISTENING_PORTS: [u16; 10] = [
 ];
 
 /// Minors of Kubernetes 1 that may be written, ascending. What each means is in `seedbed::versions`.
-pub const KUBERNETES_MINORS: [u32; 4] = [34, 35, 36, 37];
+pub const KUBERNETES_MINORS: [u32; 5] = [34, 35, 36, 37, 38];
 
 /// `IsDNS1123Subdomain` of apimachinery, without anchors.
 const DNS: &str = r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*";
@@ -260,14 +260,13 @@ pub fn sans(field: &str) -> Rule {
 pub fn kubernetes_version() -> Rule {
     let minors: Vec<String> = KUBERNETES_MINORS.iter().map(u32::to_string).collect();
     let texts: Vec<String> = minors.iter().map(|minor| format!("v1.{minor}.x")).collect();
-    let example = minors.last().cloned().unwrap_or_default();
     rule(
         format!(
             r"self.matches('^v1\\.({})\\.(0|[1-9][0-9]{{0,2}})$')",
             minors.join("|")
         ),
         format!(
-            "version must be an exact release of {} such as v1.{example}.1",
+            "version must be an exact release of {} such as v1.37.1",
             texts.join(", ")
         ),
     )

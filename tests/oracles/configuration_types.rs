@@ -26,8 +26,11 @@ const SOURCES: [(&str, &str, &str); 2] = [
 fn the_table_has_the_types_of_kubernetes() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let table = root.join("crates/core/src/versions/configuration_types.json");
+    let version = build::published(build::NEXT_RELEASE).replacen('1', "0", 1);
     let kinds = SOURCES.map(|(kind, module, file)| {
-        let file = build::source(module).unwrap().join(file);
+        let file = build::source(&format!("{module}@v{version}"))
+            .unwrap()
+            .join(file);
         let text = std::fs::read_to_string(file).unwrap();
         let fields = Types::read(&text).of(kind).unwrap();
         assert!(fields.as_object().unwrap().len() > 20, "{kind}");

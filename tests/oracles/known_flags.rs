@@ -1,7 +1,7 @@
 //! `crates/core/src/versions/flags.txt` has the flags, feature gates, APIs, plugins and controllers that the real programs know.
 //!
-//! Every run checks the newest release. `UPDATE=1 cargo test --test oracles known_flags` also builds the others, which takes
-//! many minutes, and rewrites the file.
+//! Every run checks the testbed's own release. `UPDATE=1 cargo test --test oracles known_flags` also builds the others, which
+//! takes many minutes, and rewrites the file. `UPDATE=1.38` builds only that one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -24,14 +24,19 @@ fn the_table_has_the_flags_of_the_real_programs() {
         let minor = minor(&etcd.version().unwrap());
         asked.insert(minor, of_etcd(etcd).unwrap());
     }
-    if std::env::var_os("UPDATE").is_some() {
-        for release in build::OLDER_RELEASES {
+    let mut written = read(&std::fs::read_to_string(&path).unwrap());
+    if let Ok(wanted) = std::env::var("UPDATE") {
+        let others = build::OLDER_RELEASES
+            .into_iter()
+            .chain([build::NEXT_RELEASE]);
+        for release in others.filter(|release| release.starts_with(&wanted)) {
             let program = |name: &str| build::of_release(name, release);
-            asked.insert(minor(release), of_kubernetes(release, program).unwrap());
+            let flags = of_kubernetes(&build::published(release), program).unwrap();
+            asked.insert(minor(release), flags);
         }
-        std::fs::write(&path, table(&asked)).unwrap();
+        written.extend(asked.clone());
+        std::fs::write(&path, table(&written)).unwrap();
     }
-    let written = read(&std::fs::read_to_string(&path).unwrap());
     for (minor, flags) in asked {
         assert!(flags.len() > 100, "{minor}: {flags:?}");
         let written = &written[&minor];
@@ -45,9 +50,10 @@ fn the_table_has_the_flags_of_the_real_programs() {
     }
 }
 
-/// Name and type of every flag that the newest release of a program knows.
+/// Name and type of every flag that the testbed's own release of a program knows.
 pub fn newest(program: &str) -> Vec<(String, String)> {
-    let table = read(include_str!("../../crates/core/src/versions/flags.txt"));
+    let mut table = read(include_str!("../../crates/core/src/versions/flags.txt"));
+    table.remove(&minor(build::NEXT_RELEASE));
     let of_program = |flags: BTreeSet<Flag>| -> Vec<(String, String)> {
         let flags = flags.into_iter().filter(|(owner, ..)| owner == program);
         flags.map(|(_, name, kind)| (name, kind)).collect()
@@ -177,6 +183,7 @@ fn apis(version: &str) -> Result<BTreeSet<Flag>> {
                 line.strip_suffix(".AddToScheme(scheme))")
             });
             let versions = packages.filter_map(|package| {
+                let package = package.trim_end_matches("conversion");
                 let version = &package[package.rfind('v')?..];
                 let is_version = version[1..].starts_with(|c: char| c.is_ascii_digit());
                 is_version.then_some(version)

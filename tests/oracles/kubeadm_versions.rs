@@ -1,8 +1,9 @@
-//! Checks that an older release differs from the newest in the same way in kubeadm's output and in ours.
+//! Checks that each release differs from the testbed's own in the same way in kubeadm's output and in ours.
 //!
-//! The newest release itself is compared in `kubeadm_files`, `kubeadm_objects` and `kubeadm_workers`. Together, these tests
-//! show that each release gets what its own kubeadm writes. `tests/golden/kubeadm/` has the differences of the older kubeadms,
-//! so that tests need not build them. `UPDATE=1 cargo test --test oracles kubeadm_versions` builds them and rewrites the files.
+//! The testbed's own release is compared in `kubeadm_files`, `kubeadm_objects` and `kubeadm_workers`. Together, these tests
+//! show that each release gets what its own kubeadm writes. `tests/golden/kubeadm/` has the differences of the other kubeadms,
+//! so that tests need not build them. `UPDATE=1 cargo test --test oracles kubeadm_versions` builds them and rewrites the files,
+//! and `UPDATE=1.38` does so for one release.
 //! Samples that are not in there yet are skipped, except by `make soak`, which fails.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,25 +47,27 @@ const KUBELET_PATCHES: Patches = &[
 ];
 
 #[test]
-fn what_an_older_release_writes_otherwise_is_what_its_kubeadm_does() {
+fn each_release_differs_as_its_kubeadm_does() {
     let newest = minimal::VERSION;
-    let update = std::env::var_os("UPDATE").is_some();
+    let update = std::env::var("UPDATE").ok();
     let soak = std::env::var_os("SEEDBED_SOAK").is_some_and(|value| value == "1");
     let ours_of_newest = ours(newest);
-    let theirs_of_newest = update.then(|| {
+    let theirs_of_newest = update.map(|wanted| {
         let program = testbed::build::program(testbed::Component::Kubernetes, "kubeadm").unwrap();
-        theirs(&program, newest).unwrap()
+        (wanted, theirs(&program, newest).unwrap())
     });
     let mut wrong = Vec::new();
     // The unit tests of `crates/core/src/versions/` check at which patch release something changes.
     for release in testbed::build::OLDER_RELEASES
         .into_iter()
-        .chain([EARLY_RELEASE])
+        .chain([EARLY_RELEASE, testbed::build::NEXT_RELEASE])
     {
         let path = format!("tests/golden/kubeadm/{release}.txt");
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(path);
         let version = format!("v{release}");
-        if let Some(newest) = &theirs_of_newest {
+        if let Some((wanted, newest)) = &theirs_of_newest
+            && release.starts_with(wanted)
+        {
             let program = testbed::build::kubeadm_of(release).unwrap();
             let captured = Captured::of(newest, &theirs(&program, &version).unwrap());
             std::fs::create_dir_all(path.parent().unwrap()).unwrap();

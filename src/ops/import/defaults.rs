@@ -8,7 +8,7 @@ use crate::crd::{ControlPlane, ControlPlaneSpec, Endpoint, Machine, Profile};
 use crate::domain::parse_go_duration;
 use crate::manifests::{kubelet_configuration, overlay};
 use crate::resolve::control_plane::{Inputs, Resolved, resolve};
-use crate::versions::supported_minors;
+use crate::versions::DEFAULT_VERSION;
 use crate::workload::kube_proxy_configuration;
 
 /// An address for documentation (RFC 5737), which no machine has.
@@ -104,9 +104,8 @@ fn resolved(spec: ControlPlaneSpec) -> Option<Resolved> {
 
 /// The shortest valid spec with profile Kubeadm.
 fn plain() -> ControlPlaneSpec {
-    let newest = supported_minors().pop().unwrap_or_default();
     ControlPlaneSpec {
-        version: format!("v1.{newest}.0"),
+        version: DEFAULT_VERSION.to_string(),
         endpoint: Some(Endpoint {
             host: "api.example.net".to_owned(),
             port: None,

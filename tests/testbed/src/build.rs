@@ -13,7 +13,8 @@ mod releases;
 
 pub use ready_made::{Offer, Source, first_available, prefer_ready_made};
 pub use releases::{
-    NEXT_CONTAINERD, OLDER_RELEASES, PREVIOUS_RELEASE, containerd_of, kubeadm_of, of_release,
+    NEXT_CONTAINERD, NEXT_RELEASE, OLDER_RELEASES, PREVIOUS_RELEASE, containerd_of, kubeadm_of,
+    of_release, programs_of, published,
 };
 
 /// Binaries that are built from a Go module under `tests/testbed/go/`.
@@ -342,6 +343,8 @@ pub fn source(module: &str) -> Result<PathBuf> {
     let go = Command::new("go")
         .current_dir(Component::Kubernetes.source())
         .env("GOFLAGS", "")
+        // An older Go refuses even to download the modules of the next release.
+        .env("GOTOOLCHAIN", releases::NEXT_GO)
         .args(["mod", "download", "-json", module])
         .output()
         .context("cannot run go")?;

@@ -89,8 +89,7 @@ fn cluster(
     fields::finds_static_pods(checker, &kubelet);
     let given = spec.machine_config.as_ref();
     let mut config = fields::machine_config(checker, "spec.machineConfig", given, contents);
-    let newest = versions::newest_of(*versions::supported_minors().last()?)?;
-    let installation = fields::installation(checker, given, None, newest);
+    let installation = fields::installation(checker, given, None, versions::DEFAULT_VERSION);
     config.files.extend(installation);
     let agent = fields::agent(checker, spec.agent.as_ref(), &inventory);
     let rollout = rollout(checker, spec);

@@ -3,7 +3,7 @@
 
 /// The program as `flags.txt` has it, names that it has dropped, and the fix. Not listed: names that only lost their
 /// `experimental-`, APIs with a newer version, and feature gates that were locked.
-pub(super) const ADVICE: [(&str, &[&str], &str); 18] = [
+pub(super) const ADVICE: [(&str, &[&str], &str); 19] = [
     (
         "admission-plugin",
         &["JobValidation"],
@@ -38,7 +38,11 @@ pub(super) const ADVICE: [(&str, &[&str], &str); 18] = [
     ),
     (
         "gate",
-        &["GangScheduling", "WorkloadAwarePreemption"],
+        &[
+            "GangScheduling",
+            "PodGroupPreemptionPolicy",
+            "WorkloadAwarePreemption",
+        ],
         "write GenericWorkload instead, which now includes it",
     ),
     (
@@ -61,6 +65,11 @@ pub(super) const ADVICE: [(&str, &[&str], &str); 18] = [
         "gate",
         &["UserNamespacesPodSecurityStandards"],
         "remove it: Pod Security always relaxes its rules for pods with hostUsers: false",
+    ),
+    (
+        "gate",
+        &["WindowsHostNetwork"],
+        "remove it: it had no effect",
     ),
     (
         "kube-controller-manager",

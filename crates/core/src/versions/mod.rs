@@ -4,10 +4,7 @@
 //! programs accept, the name of every image, and the steps of an upgrade. It never looks anything up and never guesses: an
 //! unknown minor release is an error.
 //!
-//! To add a minor release, write a file like `v1_37.rs`, and enter it in `MINORS` and `newest` of `releases.rs` and in
-//! `crd::rules::KUBERNETES_MINORS`. A patch release that changes something gets an entry in its minor's `patches`.
-//! `dropped.rs` says what to do about each flag that the release no longer has.
-//! `tests/oracles/kubeadm_versions.rs` compares each release with its own kubeadm.
+//! `docs/releasing.md` says how to add a release.
 
 mod configuration_types;
 mod dropped;
@@ -21,6 +18,7 @@ mod v1_34;
 mod v1_35;
 mod v1_36;
 mod v1_37;
+mod v1_38;
 
 #[doc(hidden)]
 pub use configuration_types::unlisted_fields;
@@ -35,7 +33,7 @@ pub use images::{
 };
 pub use release::{ArgumentOrder, Release};
 #[doc(hidden)]
-pub use releases::meant;
+pub use releases::{DEFAULT_VERSION, meant};
 pub use releases::{
     UnsupportedVersion, dropped_resources, newer_patch_note, newest, newest_of, release,
     supported_minors,

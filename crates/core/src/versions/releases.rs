@@ -3,13 +3,26 @@
 use std::fmt::Write as _;
 
 use super::release::{Minor, Release};
-use super::{v1_34, v1_35, v1_36, v1_37};
+use super::{v1_34, v1_35, v1_36, v1_37, v1_38};
 use crate::crd::rules::KUBERNETES_MINORS;
 use crate::domain::KubeVersion;
 
 /// Ascending.
-const MINORS: [&Minor; KUBERNETES_MINORS.len()] =
-    [&v1_34::MINOR, &v1_35::MINOR, &v1_36::MINOR, &v1_37::MINOR];
+const MINORS: [&Minor; KUBERNETES_MINORS.len()] = [
+    &v1_34::MINOR,
+    &v1_35::MINOR,
+    &v1_36::MINOR,
+    &v1_37::MINOR,
+    &v1_38::MINOR,
+];
+
+/// What `seedbed init` chooses, and the kubelet that dedicated etcd machines install. Never one of which only a release candidate
+/// was tested.
+pub const DEFAULT_VERSION: KubeVersion = KubeVersion {
+    major: 1,
+    minor: v1_37::MINOR.minor,
+    patch: v1_37::MINOR.newest_patch,
+};
 
 /// A Kubernetes version that this build of Seedbed does not know.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -65,7 +78,7 @@ pub fn dropped_resources(minor: u32) -> &'static [[&'static str; 3]] {
     known.unwrap_or_default()
 }
 
-/// The newest release, for machines without a Kubernetes version of their own.
+/// The newest release that is more than a candidate, for machines without a Kubernetes version of their own.
 pub fn newest() -> &'static Release {
     &v1_37::FIRST
 }

@@ -52,7 +52,7 @@ fn a_newer_patch_counts_as_the_newest_that_is_known() {
     let known = newest_known(version("v1.37.4")).unwrap();
     assert_eq!(known, version("v1.37.3"));
     assert_eq!(release(version("v1.37.4")), release(known));
-    assert_eq!(newest_known(version("v1.38.0")), None);
+    assert_eq!(newest_known(version("v1.99.0")), None);
     for minor in supported_minors() {
         let later = version(&format!("v1.{minor}.99"));
         let known = newest_known(later).unwrap();
@@ -62,17 +62,13 @@ fn a_newer_patch_counts_as_the_newest_that_is_known() {
 
 #[test]
 fn unknown_minors_are_refused_with_those_that_are_known() {
-    for other in ["v1.33.9", "v1.38.0", "v2.37.0"] {
+    for other in ["v1.33.9", "v1.99.0", "v2.37.0"] {
         let error = release(version(other)).unwrap_err().to_string();
         assert!(error.contains(other), "{error}");
-        let known = "v1.34.x, v1.35.x, v1.36.x, v1.37.x";
+        let known = "v1.34.x, v1.35.x, v1.36.x, v1.37.x, v1.38.x";
         assert!(error.contains(known), "{error}");
     }
-    let newest_minor = supported_minors().into_iter().max().unwrap();
-    assert_eq!(
-        release(version(&format!("v1.{newest_minor}.0"))),
-        Ok(newest())
-    );
+    assert_eq!(release(DEFAULT_VERSION), Ok(newest()));
 }
 
 #[test]
@@ -161,7 +157,7 @@ fn kubeadms_gates_are_those_of_each_release() {
         knows("ControlPlaneKubeletLocalMode"),
         [(34, None), (35, Some(true))]
     );
-    assert_eq!(knows("RootlessControlPlane").len(), 4);
+    assert_eq!(knows("RootlessControlPlane").len(), 5);
     let unknown = kubeadm_gate_lock(37, "PublicKeysECDSA").unwrap_err();
     assert_eq!(unknown.dropped_after, Some(36));
     // A feature gate of the components.

@@ -1,10 +1,11 @@
-//! Builds other releases of Kubernetes and containerd than the testbed's own.
+//! Builds other releases of its programs than the testbed's own.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result};
 
+use super::super::rootfs::cached;
 use super::super::{cache, progress};
 use super::{Component, go_build, source};
 
@@ -12,6 +13,11 @@ use super::{Component, go_build, source};
 pub const OLDER_RELEASES: [&str; 3] = ["1.34.12", "1.35.12", PREVIOUS_RELEASE];
 /// The one from which a minor upgrade leads to the testbed's own release.
 pub const PREVIOUS_RELEASE: &str = "1.36.8";
+
+/// The minor release after the testbed's own. Its release candidate is built, and reports this version.
+pub const NEXT_RELEASE: &str = "1.38.0";
+/// The Go that it needs.
+pub(super) const NEXT_GO: &str = "go1.27.3";
 
 /// The patch release after the testbed's own containerd.
 pub const NEXT_CONTAINERD: &str = "2.3.5";
@@ -40,40 +46,46 @@ pub fn kubeadm_of(version: &str) -> Result<PathBuf> {
     build(&folder, version, "kubeadm-alone", package)
 }
 
-/// The path of an archive with any release of containerd, packed as its makers do.
+/// A folder with the programs of a later release of etcd, CoreDNS or containerd.
+pub fn programs_of(component: Component, version: &str) -> Result<PathBuf> {
+    let folder = cached("later", &[component.name(), version], |folder| {
+        let mut copy = Command::new("cp");
+        progress::output(copy.arg("-r").arg(component.source()).arg(folder))?;
+        let flags = component.linker_flags(version)?;
+        for (name, package) in component.binaries() {
+            // Each program of etcd is a module of its own.
+            let module = match component {
+                Component::Etcd => package,
+                _ => component.module(),
+            };
+            let mut require = Command::new("go");
+            require.args(["mod", "edit", "-require", &format!("{module}@v{version}")]);
+            progress::output(require.current_dir(folder))?;
+            let mut go = go_build(folder, &flags, &folder.join("bin").join(name));
+            go.args(["-mod=mod", package]);
+            let log = folder.with_extension("log");
+            progress::run(&format!("build {name} {version}"), &go, &log)?;
+        }
+        Ok(())
+    })?;
+    Ok(folder.join("bin"))
+}
+
+/// The path of an archive with a later release of containerd, packed as its makers do.
 pub fn containerd_of(version: &str) -> Result<PathBuf> {
-    let (folder, containerd) = (
-        folder_of(&format!("containerd-{version}"))?,
-        Component::Containerd,
-    );
-    let _lock = cache::lock(&folder.join("lock"), &format!("build containerd {version}"))?;
-    let archive = folder.join("containerd.tar.gz");
-    if !archive.exists() {
-        let module = format!(
-            "module seedbed.dev/testbed/release\n\ngo 1.26.3\n\nrequire {} v{version}\n",
-            containerd.module()
-        );
-        std::fs::write(folder.join("go.mod"), module)?;
-        let mut go = go_build(
-            &folder,
-            &containerd.linker_flags(version)?,
-            &folder.join("bin/"),
-        );
-        go.arg("-mod=mod")
-            .args(containerd.binaries().iter().map(|(_, package)| package));
-        progress::run(
-            &format!("build containerd {version}"),
-            &go,
-            &folder.join("build.log"),
-        )?;
+    const PACK: &str = r#"mkdir "$1"; tar -cf - -C "$0/.." bin | gzip -1 >"$1/containerd.tar.gz""#;
+    let programs = programs_of(Component::Containerd, version)?;
+    let folder = cached("packed", &[PACK, version], |folder| {
         let mut pack = Command::new("sh");
-        pack.args([
-            "-ec",
-            "tar -cf - bin | gzip -1 >new && mv new containerd.tar.gz",
-        ]);
-        progress::output(pack.current_dir(&folder))?;
-    }
-    Ok(archive)
+        progress::output(pack.args(["-ec", PACK]).args([&programs, folder])).map(drop)
+    })?;
+    Ok(folder.join("containerd.tar.gz"))
+}
+
+/// The version of the Go module from which a release of Kubernetes is built.
+pub fn published(version: &str) -> String {
+    let suffix = if version == NEXT_RELEASE { "-rc.0" } else { "" };
+    format!("{version}{suffix}")
 }
 
 fn folder_of(version: &str) -> Result<PathBuf> {
@@ -90,11 +102,14 @@ fn build(folder: &Path, version: &str, name: &str, package: &str) -> Result<Path
     if !built.exists() {
         let main = Component::Kubernetes.source().join("main.go");
         std::fs::copy(main, folder.join("main.go"))?;
-        std::fs::write(folder.join("go.mod"), release_module(version)?)?;
+        std::fs::write(folder.join("go.mod"), release_module(&published(version))?)?;
         let flags = Component::Kubernetes.linker_flags(version)?;
         let fresh = folder.join("new");
         let mut go = go_build(folder, &flags, &fresh);
         go.args(["-mod=mod", package]);
+        if version == NEXT_RELEASE {
+            go.env("GOTOOLCHAIN", NEXT_GO);
+        }
         let log = folder.join("build.log");
         progress::run(&format!("build {name} {version}"), &go, &log)?;
         std::fs::rename(&fresh, &built)?;

@@ -1,7 +1,7 @@
 //! The API's validation of what patches can change. A kubelet ignores a static pod that breaks a rule.
 //!
-//! Tables name every field with its rule, and a field that they do not name is refused. A rule is what the newest
-//! release accepts with its default feature gates, and `releases` knows what older ones lack.
+//! Tables name every field with its rule, and a field that they do not name is refused. A rule is what Kubernetes
+//! 1.37 accepts with its default feature gates, and `releases` knows what older ones lack.
 //! `tests/seed/crd_admission/patched_objects.rs` compares the tables with a real API server.
 
 mod containers;

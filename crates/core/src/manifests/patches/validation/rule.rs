@@ -41,7 +41,7 @@ pub(super) enum Rule {
 }
 
 pub(super) const GATED: Rule =
-    Refused("its feature gate is off by default in every supported release");
+    Refused("Seedbed takes only the fields that Kubernetes 1.37 has on by default");
 pub(super) const NEEDLESS: Rule = Refused("Seedbed does not support it in these pods");
 pub(super) const NOT_NEGATIVE: Rule = Between(0, 2_147_483_647);
 pub(super) const POSITIVE: Rule = Between(1, 2_147_483_647);
