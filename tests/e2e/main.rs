@@ -52,6 +52,7 @@ mod layouts;
 mod life;
 mod membership;
 mod mistakes;
+mod next_release;
 mod node_pools;
 mod older_release;
 mod operator_killed;

@@ -164,6 +164,20 @@ impl Site<'_> {
         })
     }
 
+    /// Waits until the API servers and the addons have this release, too.
+    pub fn awaits_release(&self, version: &str) -> Result<()> {
+        self.awaits_kubelets(version)?;
+        block_until("the API servers and the addons", MACHINES_LIMIT, || {
+            self.run(&format!(
+                "set -e; for n in 1 2 3; do kubectl --server https://10.0.0.1$n:6443 get --raw /version | grep {version}; done
+                 kubectl -n kube-system get configmap kubeadm-config -o yaml | grep 'kubernetesVersion: {version}'
+                 kubectl -n kube-system get daemonset kube-proxy -o wide | grep kube-proxy:{version}
+                 kubectl -n kube-system rollout status daemonset/kube-proxy deployment/coredns --timeout 5s"
+            ))
+        })
+        .map(drop)
+    }
+
     /// Waits until the rollout of an object has failed. Returns the machine that got its old files back, and the cause.
     pub fn awaits_failure(&self, object: &str) -> Result<(&Machine, String)> {
         let plan = block_until("the rollout to fail", MACHINES_LIMIT, || {

@@ -6,14 +6,13 @@ use testbed::build::PREVIOUS_RELEASE;
 use testbed::clients::{Changes, SOME};
 use testbed::images;
 use testbed::machine::Machine;
-use testbed::wait::block_until;
 
 use crate::cluster::soon;
 use crate::kubelet::CALL;
 use crate::minimal::VERSION;
 use crate::rescue;
 use crate::site::{CONTROL_PLANE, Site};
-use crate::stage::{MACHINES_LIMIT, tell};
+use crate::stage::tell;
 use crate::workloads::{members, without_failed_calls};
 
 /// One visit gives a server its new kubelet and its new static pods.
@@ -66,7 +65,7 @@ pub fn restore_with_old_files(site: &Site) -> Result<()> {
     rescue::turn_on_together(lost)?;
     // A manifest of that age has no backups.
     rescue::serves_again(site, "seedbed status -f older.yaml")?;
-    awaits_release(site)
+    site.awaits_release(VERSION)
 }
 
 /// With kubectl. The servers download their kubelets, and the worker takes its own from an image.
@@ -79,20 +78,7 @@ fn upgrade(site: &Site) -> Result<()> {
         &json!({"kubelet": {"source": images::kubelet::source()}}),
     )?;
     site.edit(&["ControlPlane"], &json!({"version": VERSION}))?;
-    awaits_release(site)
-}
-
-fn awaits_release(site: &Site) -> Result<()> {
-    site.awaits_kubelets(VERSION)?;
-    block_until("the API servers and the addons", MACHINES_LIMIT, || {
-        site.run(&format!(
-            "set -e; for n in 1 2 3; do kubectl --server https://10.0.0.1$n:6443 get --raw /version | grep {VERSION}; done
-             kubectl -n kube-system get configmap kubeadm-config -o yaml | grep 'kubernetesVersion: {VERSION}'
-             kubectl -n kube-system get daemonset kube-proxy -o wide | grep kube-proxy:{VERSION}
-             kubectl -n kube-system rollout status daemonset/kube-proxy deployment/coredns --timeout 5s"
-        ))
-    })
-    .map(drop)
+    site.awaits_release(VERSION)
 }
 
 /// A field of the status of each container in the pods of `kube-system` with this label.

@@ -53,6 +53,19 @@ impl Software {
         Self::of(&build::of_release("kubeadm", version)?, Component::Etcd36)
     }
 
+    /// The same for [`build::NEXT_RELEASE`], with the etcd and the CoreDNS that its kubeadm names.
+    pub fn next() -> Result<Self> {
+        let kubeadm = build::of_release("kubeadm", build::NEXT_RELEASE)?;
+        let mut next = Self::of(&kubeadm, Component::Etcd)?;
+        let (images, tags) = (&mut next.images, &next.tags);
+        let etcd = build::programs_of(Component::Etcd, tags.etcd.trim_end_matches("-0"))?;
+        [images.etcd, images.etcdctl, images.etcdutl] =
+            ["etcd", "etcdctl", "etcdutl"].map(|name| etcd.join(name));
+        let dns = build::programs_of(Component::Coredns, tags.coredns.trim_start_matches('v'))?;
+        images.coredns = dns.join("coredns");
+        Ok(next)
+    }
+
     /// With the Kubernetes in the folder of this kubeadm.
     fn of(kubeadm: &Path, etcd: Component) -> Result<Self> {
         use Component::{Containerd, Coredns};
