@@ -38,6 +38,7 @@ pub mod process;
 pub mod progress;
 pub mod prometheus;
 pub mod random;
+mod registry;
 pub mod release;
 pub mod rootfs;
 pub mod s3;

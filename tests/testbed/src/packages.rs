@@ -34,12 +34,17 @@ pub const MACHINES: [Program; 9] = [
     program("sysctl", "procps"),
 ];
 
-/// What the virtual machine, its registry and its laptop need.
-pub const VM: [Program; 4] = [
+/// What the virtual machine and its laptop need.
+pub const VM: [Program; 2] = [
     program("mkfs.ext4", "e2fsprogs"),
-    program("docker-registry", "docker-registry"),
-    program("skopeo", "skopeo"),
     program("ssh", "openssh-client"),
+];
+
+/// What makes, uploads and serves images.
+pub const REGISTRY: [Program; 3] = [
+    program("umoci", "umoci"),
+    program("skopeo", "skopeo"),
+    program("docker-registry", "docker-registry"),
 ];
 
 /// What tests need to check a machine config without a machine.

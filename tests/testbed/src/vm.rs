@@ -9,20 +9,20 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use bytes::Bytes;
 use sha2::{Digest, Sha256};
 
 use super::build::{self, Component};
 use super::https::Authority;
 use super::images::archive::hex;
-use super::images::content;
 use super::mirror::Mirror;
 use super::process::{Process, Spawn};
+use super::registry::Registry;
 use super::rootfs::addons::{FLANNEL, NETWORK_POLICIES};
 use super::rootfs::{self, Software, stock};
 use super::state::StateDir;
-use super::wait::{LIMIT, block_until};
+use super::wait::block_until;
 use super::{netns, packages, progress};
 
 /// As in `build-stock.sh`.
@@ -47,7 +47,7 @@ pub struct Vm {
     qemu: Option<Process>,
     /// `spec.machineConfig.installation` for the programs that can be had here, and `next` for a later containerd.
     pub installation: serde_json::Value,
-    _registry: Process,
+    _registry: Registry,
     _downloads: Mirror,
 }
 
@@ -81,7 +81,7 @@ impl Vm {
         let programs = rootfs::downloads(&software)?;
         let (downloads, installation) = serve_downloads(&root, &namespace, &programs)?;
         Ok(Self {
-            _registry: serve_images(state, &root, &namespace, &software)?,
+            _registry: serve_images(state, &root, &namespace)?,
             _downloads: downloads,
             installation,
             state: state.clone(),
@@ -108,7 +108,11 @@ impl Vm {
                 &format!("file={disk},format=raw,if=virtio,cache=unsafe"),
             ]);
         }
-        let qemu = Process::spawn(&self.state, "qemu", &qemu, &inside(&self.namespace))?;
+        let inside = Spawn {
+            netns: Some(self.namespace.clone()),
+            ..Spawn::default()
+        };
+        let qemu = Process::spawn(&self.state, "qemu", &qemu, &inside)?;
         block_until("the virtual machine", BOOT_LIMIT, || {
             qemu.check()?;
             self.on_server(FEWER_SWITCHES)
@@ -137,13 +141,6 @@ impl Vm {
     pub fn on_server(&self, script: &str) -> Result<String> {
         let mut ssh = self.laptop(&format!(r#"ssh {SERVER} sudo sh <<<"$0""#));
         progress::output(ssh.arg(script))
-    }
-}
-
-fn inside(namespace: &str) -> Spawn {
-    Spawn {
-        netns: Some(namespace.to_owned()),
-        ..Spawn::default()
     }
 }
 
@@ -194,50 +191,13 @@ fn serve_downloads(
     Ok((mirror, installation))
 }
 
-fn serve_images(
-    state: &StateDir,
-    root: &Path,
-    namespace: &str,
-    software: &Software,
-) -> Result<Process> {
-    let config = serde_json::json!({
-        "version": "0.1",
-        "storage": {"filesystem": {"rootdirectory": state.join("registry")}},
-        "http": {
-            "addr": format!("{REGISTRY}:443"),
-            "tls": {"certificate": root.join("root/registry.crt"), "key": root.join("root/registry.key")},
-        },
-    });
-    fs::write(state.join("registry.yaml"), config.to_string())?;
-    let mut registry = Command::new("docker-registry");
-    registry.arg("serve").arg(state.join("registry.yaml"));
-    let registry = Process::spawn(state, "registry", &registry, &inside(namespace))?;
-    block_until("the registry", LIMIT, || {
-        registry.check()?;
-        ensure!(registry.log_tail().contains("listening on"));
-        Ok(())
-    })?;
-    let [ours, flannel, policies] =
-        ["images.tar", "flannel.tar", "policies.tar"].map(|name| state.join(name));
-    rootfs::write_images(software, &ours)?;
-    FLANNEL.write(&flannel)?;
-    NETWORK_POLICIES.write(&policies)?;
-    let images = content::images(&software.tags).into_iter();
-    let images = images.map(|image| (&ours, image.reference));
-    for (archive, reference) in images.chain([
-        (&flannel, FLANNEL.reference()),
-        (&policies, NETWORK_POLICIES.reference()),
-    ]) {
-        let (_, path) = reference.split_once('/').context("no registry")?;
-        let mut skopeo = netns::command(Some(namespace), "skopeo");
-        skopeo.args([
-            "copy",
-            "--quiet",
-            "--dest-tls-verify=false",
-            "--dest-compress-level=1",
-        ]);
-        skopeo.arg(format!("docker-archive:{}:{reference}", archive.display()));
-        progress::output(skopeo.arg(format!("docker://{REGISTRY}/{path}")))?;
+fn serve_images(state: &StateDir, root: &Path, namespace: &str) -> Result<Registry> {
+    let tls = ["crt", "key"].map(|ending| root.join("root/registry").with_extension(ending));
+    let registry = Registry::start(state, namespace, REGISTRY, &tls)?;
+    let archive = state.join("addon.tar");
+    for addon in [FLANNEL, NETWORK_POLICIES] {
+        addon.write(&archive)?;
+        registry.push("docker-archive", &archive, &addon.reference())?;
     }
     Ok(registry)
 }
