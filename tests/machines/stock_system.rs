@@ -1,4 +1,5 @@
 //! The README's commands on a stock Debian 13: `make build` in its root, then `init` and `up` for a virtual machine.
+//! `SEEDBED_PROGRAM` names a binary to take instead of building one.
 
 use std::fs;
 use std::path::Path;
@@ -46,7 +47,10 @@ const POLICIES: &str = "network-policies, version: ";
 
 #[test]
 fn a_cluster_comes_up_and_survives_a_power_cut() -> Result<()> {
-    let program = builds_a_static_program()?;
+    let program = match std::env::var_os("SEEDBED_PROGRAM") {
+        Some(built) => built.into(),
+        None => builds_a_static_program()?,
+    };
     let state = StateDir::for_test("vm")?;
     let mut vm = Vm::create(&state, &program)?;
     vm.boot()?;
