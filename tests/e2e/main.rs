@@ -37,6 +37,7 @@ mod adopted;
 mod aged;
 mod awkward;
 mod cluster;
+mod conformance;
 mod converged;
 mod earlier_build;
 mod endpoints;

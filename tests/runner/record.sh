@@ -9,7 +9,7 @@ open_record() { # folder for the record, folder for this run
     record=$1/record.tsv
     # A short pass says nothing about the full length, nor a pass of some cases about all.
     [ "${SEEDBED_SOAK:-}" != 1 ] || record=$1/record-soak.tsv
-    [ -z "${SEEDBED_PROGRAM:-}${SCENARIO:-}${WALKS:-}${SEEDBED_LIVE:-}${SEEDBED_LIVE_SEED:-}${!SEEDBED_MODEL_*}" ] ||
+    [ -z "${FOCUS:-}${SEEDBED_PROGRAM:-}${SCENARIO:-}${WALKS:-}${SEEDBED_LIVE:-}${SEEDBED_LIVE_SEED:-}${!SEEDBED_MODEL_*}" ] ||
         record=$2/record.tsv
     touch "$plan" "$record"
     commit=$(git describe --always --dirty --abbrev=8 --exclude='*' 2>/dev/null) || commit=unknown

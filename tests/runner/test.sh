@@ -8,7 +8,7 @@ folder=$(mktemp -d)
 running=""
 trap '[ -z "$running" ] || kill -- "-$running"; rm -rf "$folder"' EXIT
 cd "$folder"
-unset RESUME STEPS SEEDBED_SOAK SCENARIO WALKS SEEDBED_{PROGRAM,LIVE,LIVE_SEED,MODEL_SEED,MODEL_WALKS}
+unset RESUME STEPS SEEDBED_SOAK FOCUS SCENARIO WALKS SEEDBED_{PROGRAM,LIVE,LIVE_SEED,MODEL_SEED,MODEL_WALKS}
 export CARGO_TARGET_DIR=$folder/target SEEDBED_CACHE=$folder/cache PROPTEST_RNG_SEED=1 CARGO_TERM_COLOR=never
 
 mkdir -p src tests/{e2e,incidents,testbed} cache/tools cache/bin/{etcd-3.6,etcd,containerd,coredns}

@@ -22,6 +22,7 @@ pub mod build;
 pub mod by_kubeadm;
 pub mod cache;
 pub mod clients;
+pub mod conformance;
 pub mod example;
 pub mod firewall;
 pub mod flux;

@@ -1,0 +1,16 @@
+#!/usr/bin/env bash
+# Builds Kubernetes' own end-to-end tests, their runner and the programs of their images, for the testbed's release.
+# Usage: tests/testbed/go/conformance.sh FOLDER
+set -euo pipefail
+
+here=$(realpath "$(dirname "$0")")
+mkdir -p "$1"
+cd "$1"
+# With the same dependencies, most packages are already compiled.
+cp "$here"/kubernetes/go.{mod,sum} .
+version=$(awk '$1 == "k8s.io/kubernetes" {print $2}' go.mod)
+go mod edit -require "k8s.io/sample-apiserver@${version/v1/v0}"
+flags=(-mod=mod -ldflags "-s -w -X k8s.io/component-base/version.gitVersion=$version")
+"$here/go.sh" test "${flags[@]}" -vet=off -c k8s.io/kubernetes/test/e2e
+"$here/go.sh" build "${flags[@]}" -o . github.com/onsi/ginkgo/v2/ginkgo k8s.io/sample-apiserver \
+    k8s.io/kubernetes/test/images/{agnhost,nonewprivs}

@@ -1,0 +1,53 @@
+//! Kubernetes' own end-to-end tests, and stand-ins for their images.
+
+use std::fs;
+use std::net::Ipv4Addr;
+use std::path::PathBuf;
+use std::process::Command;
+
+use anyhow::Result;
+
+use super::build::{self, Component};
+use super::registry::Registry;
+use super::rootfs::cached;
+use super::servers::Servers;
+use super::state::StateDir;
+use super::{checkout, progress};
+
+const LAPTOP: Ipv4Addr = Ipv4Addr::new(198, 18, 0, 4);
+
+/// Gives the laptop `ginkgo` and `e2e.test`, and makes it the servers' `registry.k8s.io`. Some tests always pull their image.
+pub fn install(state: &StateDir, servers: &Servers) -> Result<Registry> {
+    let (laptop, programs) = (&servers.laptop, made_by("go/conformance.sh", &[])?);
+    for name in ["ginkgo", "e2e.test"] {
+        fs::copy(
+            programs.join(name),
+            laptop.file("/usr/local/bin").join(name),
+        )?;
+    }
+    let pair = laptop.file("/srv/mirror.pem");
+    let registry = Registry::start(state, laptop.namespace(), LAPTOP, &[pair.clone(), pair])?;
+    let inputs = [programs, build::source("k8s.io/kubernetes")?];
+    let images = made_by("assets/build-conformance-images.sh", &inputs)?;
+    for reference in fs::read_to_string(images.join("references"))?.lines() {
+        registry.push("oci", &images.join("oci"), reference)?;
+    }
+    for server in &servers.servers {
+        let hosts = server.file("/etc/hosts");
+        let others = fs::read_to_string(&hosts)?.replace(" registry.k8s.io", "");
+        fs::write(hosts, format!("{others}{LAPTOP} registry.k8s.io\n"))?;
+    }
+    Ok(registry)
+}
+
+/// The folder that a script fills, unless it is in the cache.
+fn made_by(script: &str, inputs: &[PathBuf]) -> Result<PathBuf> {
+    let path = checkout().join("tests/testbed").join(script);
+    let (text, version) = (fs::read_to_string(&path)?, Component::Kubernetes.version()?);
+    let key = [&*text, &version, &format!("{inputs:?}")];
+    cached("conformance", &key, |folder| {
+        let mut make = Command::new(&path);
+        make.arg(folder).args(inputs);
+        progress::run(script, &make, &folder.with_extension("log"))
+    })
+}
