@@ -214,6 +214,12 @@ pub struct Machine {
     #[schemars(length(min = 1, max = 45))]
     #[x_kube(validation = rules::machine_address())]
     pub address: String,
+    /// IP address at which people reach this machine's API server, if they cannot reach `address`. It goes into the API servers'
+    /// certificates, and into the machine's context of a kubeconfig. Control planes only.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 45))]
+    #[x_kube(validation = rules::machine_address())]
+    pub external_address: Option<String>,
     /// Rack, zone or host group; voters are spread over them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]

@@ -28,6 +28,12 @@ ip -o address show | awk '{ sub("/.*", "", $4); print $4 }' | each own
 cat /proc/net/tcp /proc/net/tcp6 | awk '$4 == "0A" { sub(".*:", "", $2); print $2 }' | sort -u | each port
 
 ip -o route show | awk '$1 ~ /\// && !/ dev (cni|flannel|cali|cilium|tunl|vxlan)/ && !/^blackhole/ { print $1 }' | head -n 64 | each route
+if ufw status verbose | grep -qE '^Default: (deny|reject) \(incoming' || systemctl is-active -q firewalld ||
+    { nft -t list ruleset; iptables -S INPUT; } | grep -qE 'hook input .* policy drop|^-P INPUT DROP|^-A INPUT -j (DROP|REJECT)'; then
+    fact filters yes
+fi
+sshd -T | sed -n 's/^port //p' | each ssh-port
+! { has firewall-cmd || has dnf; } || fact prefers-firewalld yes
 setting() { sed -n "s/^[[:blank:]]*\(export \)\{0,1\}$1=//Ip" /etc/environment | tr -d "\"'"; }
 setting https_proxy | each proxy
 setting no_proxy | each no-proxy

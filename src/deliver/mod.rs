@@ -6,6 +6,7 @@
 
 mod checks;
 pub mod facts;
+pub(crate) mod firewall;
 mod openssh;
 mod probe;
 mod program;
@@ -464,28 +465,36 @@ pub(crate) async fn erase(session: &Session, folders: [&str; 2]) -> Result<(), S
 
 /// Prints warnings. Fails for everything else that is not `ignored`.
 fn report(context: &Context, findings: &[Finding], ignored: &[Check]) -> Result<(), DeliverError> {
-    let (mut faults, mut may_ignore) = (Vec::<(String, Vec<&str>)>::new(), false);
-    for finding in findings {
-        let text = finding.to_string();
-        if finding.is_warning || finding.check.is_some_and(|check| ignored.contains(&check)) {
-            context.say(&finding.machine, &format!("warning: {text}"));
-            continue;
-        }
-        may_ignore |= finding.check.is_some();
-        match faults.iter_mut().find(|(known, _)| *known == text) {
-            Some((_, machines)) => machines.push(&finding.machine),
-            None => faults.push((text, vec![&finding.machine])),
+    let (warnings, faults): (Vec<_>, Vec<_>) = (findings.iter())
+        .partition(|it| it.is_warning || it.check.is_some_and(|check| ignored.contains(&check)));
+    let texts = |all: &[&Finding]| grouped(all.iter().map(|it| (&*it.machine, it.to_string())));
+    for (machines, text) in texts(&warnings) {
+        for line in format!("warning: {text}").lines() {
+            context.say(&machines, line);
         }
     }
-    let mut lines: Vec<String> = faults
+    let mut lines: Vec<String> = texts(&faults)
         .iter()
-        .map(|(text, machines)| format!("  {}: {text}", machines.join(", ")))
+        .map(|(machines, text)| format!("  {machines}: {text}"))
         .collect();
+    let may_ignore = faults.iter().any(|it| it.check.is_some());
     lines.extend(may_ignore.then(|| "To go on anyway, add --ignore CHECK.".to_owned()));
     match lines.is_empty() {
         true => Ok(()),
         false => Err(DeliverError::Checks(lines.join("\n"))),
     }
+}
+
+/// Lists together the machines that have the same text.
+pub(crate) fn grouped<'a>(texts: impl Iterator<Item = (&'a str, String)>) -> Vec<(String, String)> {
+    let mut groups = Vec::<(String, String)>::new();
+    for (machine, text) in texts {
+        match groups.iter_mut().find(|(_, known)| *known == text) {
+            Some((machines, _)) => machines.extend([", ", machine]),
+            None => groups.push((machine.to_owned(), text)),
+        }
+    }
+    groups
 }
 
 /// Does the work of many machines, and fails with the errors of all.

@@ -10,6 +10,7 @@ use futures::{StreamExt, stream};
 
 use super::checks::{Check, Finding};
 use super::facts::Facts;
+use super::firewall::Rules;
 use super::{AT_ONCE, Host, Network, REPOSITORY, Session};
 use crate::domain::untrusted;
 use crate::machine_config::script::Needs;
@@ -289,7 +290,7 @@ impl Probe<'_> {
                         is_guess,
                         format!(
                             "{what}; as root there, run:\n      {}",
-                            self.commands(firewall, peer.host)
+                            Rules::of(self.network, peer.host).commands(firewall)
                         ),
                     );
                 }
@@ -300,6 +301,13 @@ impl Probe<'_> {
                 ),
                 (_, None) => {}
             }
+            let exposed = peer.new.and_then(|(_, own)| {
+                let address = peer.host.address.or(own.number("source"))?;
+                Rules::of(self.network, peer.host).exposure(own, address)
+            });
+            exposed
+                .into_iter()
+                .for_each(|text| note(Check::Firewall, true, text));
             // The user's commands may open the way, or bring what is missing.
             let may_change = peer.new.is_some_and(|(needs, _)| needs.has_commands);
             for (kind, check, fix) in [
@@ -320,39 +328,5 @@ impl Probe<'_> {
             }
         }
         findings
-    }
-
-    /// One line that admits the other machines, pods and Services, and clients of the API. It covers any network plugin.
-    fn commands(&self, firewall: &str, host: &Host) -> String {
-        let Network {
-            servers,
-            workers,
-            ranges,
-            api_ports,
-            ..
-        } = self.network;
-        let others = servers
-            .iter()
-            .chain(workers)
-            .filter(|other| *other != host)
-            .filter_map(|other| other.address);
-        let sources: Vec<String> = others
-            .map(|address| address.to_string())
-            .chain(ranges.iter().cloned())
-            .collect();
-        let (sources, api) = (sources.join(" "), api_ports.get(&host.name));
-        if firewall == "ufw" {
-            let api = api.map_or_else(String::new, |port| format!("; ufw allow {port}/tcp"));
-            let routes = ranges.join(" ");
-            return format!(
-                "for from in {sources}; do ufw allow from $from; done; for range in {routes}; do ufw route allow from $range; ufw route allow to $range; done{api}"
-            );
-        }
-        let api = api.map_or_else(String::new, |port| {
-            format!("firewall-cmd --permanent --add-port={port}/tcp; ")
-        });
-        format!(
-            "for from in {sources}; do firewall-cmd --permanent --zone=trusted --add-source=$from; done; {api}firewall-cmd --reload"
-        )
     }
 }

@@ -261,7 +261,7 @@ impl<'a> Cluster<'a> {
 }
 
 fn ports(control_plane: &ControlPlane, has_api: bool) -> Vec<Port> {
-    let endpoint = control_plane.endpoint.clone();
+    let endpoint = (control_plane.node_endpoint()).filter(|_| control_plane.endpoint.is_some());
     let mut ports = Vec::from_iter(endpoint.map(|at| Port { machine: None, at }));
     for machine in &control_plane.machines {
         let api = machine.api_endpoint();

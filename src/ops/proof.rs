@@ -19,7 +19,7 @@ use crate::crd::{AgentStatus, ControlPlane, NodePool};
 use crate::deliver::{Host, Session};
 use crate::domain::{HostPort, untrusted};
 use crate::kube_ext::call::within;
-use crate::report::view::stand_ins;
+use crate::report::view::{has_address, stand_ins};
 use crate::resolve::control_plane::endpoint::{Endpoints, for_people};
 use crate::runtime::clock::Clock;
 use crate::workload::{is_node_ready, readyz};
@@ -256,10 +256,9 @@ impl<'a> Proof<'a> {
         relay: Option<&Session>,
     ) -> Result<(), Wait> {
         let endpoint = for_people(&Endpoints::of(object).published);
-        let is_it = |host: &Host| {
-            host.address
-                .is_some_and(|address| endpoint.host.parse() == Ok(address))
-        };
+        let mut machines = object.spec.machines.iter();
+        let owner = machines.find(|it| has_address(it, &endpoint.host));
+        let is_it = |host: &Host| owner.is_some_and(|it| it.name == host.name);
         // `up` fails for that machine anyway.
         if self
             .site

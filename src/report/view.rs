@@ -174,18 +174,27 @@ pub(crate) fn stand_ins(object: &ControlPlane) -> Vec<SocketAddr> {
         object.spec.machines.iter().filter(|machine| {
             rows().any(|row| row.name == machine.name && row.spare != Some(true))
         });
-    let serving = Vec::from_iter(serving.filter_map(api_address));
-    match endpoint.host.parse::<IpAddr>() {
-        Ok(host) if endpoint.node_local.is_some() && serving.iter().all(|it| it.ip() != host) => {
-            serving
-        }
-        _ => Vec::new(),
+    let is_host = |it: &Machine| has_address(it, &endpoint.host);
+    let is_gone = endpoint.host.parse::<IpAddr>().is_ok() && !serving.clone().any(is_host);
+    match is_gone && endpoint.node_local.is_some() {
+        true => serving.filter_map(api_address).collect(),
+        false => Vec::new(),
     }
 }
 
+/// Whether `host` is the machine's address, or its external one.
+pub(crate) fn has_address(machine: &Machine, host: &str) -> bool {
+    let mut own = machine.external_address.iter().chain([&machine.address]);
+    host.parse::<IpAddr>()
+        .is_ok_and(|host| own.any(|own| own.parse() == Ok(host)))
+}
+
+/// Where people reach its API server.
 pub(crate) fn api_address(machine: &Machine) -> Option<SocketAddr> {
     let port = machine.bind_port.unwrap_or(6443).try_into().ok()?;
-    Some(SocketAddr::new(machine.address.parse().ok()?, port))
+    let address = machine.external_address.as_ref();
+    let address = address.unwrap_or(&machine.address).parse().ok()?;
+    Some(SocketAddr::new(address, port))
 }
 
 /// What a phase of a rotation means, for people.

@@ -1,5 +1,7 @@
 //! Clusters from `up` on other networks than the README's.
 
+mod rented;
+
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
@@ -21,6 +23,9 @@ const ROUTED: Steps = steps![
     self::replaced_servers,
 ];
 const IPV6: Steps = steps![life::frozen_holder, self::helm_takes_over];
+/// Each of these founds a cluster.
+const PRIVATE: Steps = steps![rented::private_network];
+const PUBLIC: Steps = steps![rented::only_public_addresses];
 
 #[test]
 fn journey() {
@@ -42,6 +47,12 @@ fn journey() {
                 site.run(&format!("{init} && fit-to-testbed cluster.yaml && {UP}"))?;
                 steps.run(|step| step(site))
             })
+        }),
+        (PRIVATE, |steps| {
+            on_servers(3, "", |site| steps.run(|step| step(site)))
+        }),
+        (PUBLIC, |steps| {
+            on_servers(3, "", |site| steps.run(|step| step(site)))
         }),
     ]);
 }

@@ -12,7 +12,8 @@ use super::routes::{self, File, Mirror};
 use super::server::Server;
 use crate::builtin::{self, POLICY_MODULE};
 use crate::crd::BuiltinName;
-use crate::deliver::READ_ONLY_USR;
+use crate::deliver::firewall::{Rules, is_public};
+use crate::deliver::{READ_ONLY_USR, grouped};
 use crate::domain::{KubeVersion, show};
 use crate::machine::programs::Program;
 use crate::objects::names::ANNOTATION_PROTECTED;
@@ -54,6 +55,12 @@ struct Machine<'a> {
     address: IpNet,
 }
 
+impl Machine<'_> {
+    fn external_address(&self) -> Option<IpAddr> {
+        self.server.external_address(self.address.addr())
+    }
+}
+
 /// The manifest, or why a server cannot be in it. `note` gets what the user should know about one.
 pub(super) fn manifest(
     cluster: &Cluster<'_>,
@@ -65,6 +72,7 @@ pub(super) fn manifest(
         machines.first().ok_or("give a host")?.address.addr(),
         &mut note,
     )?;
+    cluster.exposure(&machines, [pods, services], &mut note);
     let files = cluster.files(&machines, [pods, services], &mut note)?;
     let (name, namespace) = (scalar(cluster.name), scalar(cluster.namespace));
     let head = |kind: &str, name: &str| {
@@ -148,6 +156,11 @@ impl<'a> Cluster<'a> {
         self.control_plane.iter().chain(self.workers)
     }
 
+    fn others(&self, server: &Server<'_>) -> Vec<&'a Server<'a>> {
+        let is_other = |other: &&Server<'_>| !std::ptr::addr_eq(*other, server);
+        self.servers().filter(is_other).collect()
+    }
+
     /// A machine has its hostname as its name, if that can be one, and no other machine has it.
     fn machines(&self, note: &mut impl FnMut(&str, &str)) -> Result<Vec<Machine<'a>>, String> {
         let serving = (1..)
@@ -162,10 +175,7 @@ impl<'a> Cluster<'a> {
             if facts.is("read-only-usr") && !facts.is("kubelet") {
                 return Err(format!("{destination}: {READ_ONLY_USR}"));
             }
-            let others: Vec<_> = self
-                .servers()
-                .filter(|other| !std::ptr::eq(*other, server))
-                .collect();
+            let others = self.others(server);
             let beside = self
                 .virtual_ip
                 .or(machines.first().map(|first| first.address.addr()));
@@ -173,18 +183,8 @@ impl<'a> Cluster<'a> {
             let Some((&address, rest)) = addresses.split_first() else {
                 return Err(server.lacks_address());
             };
-            if let Some(other) = rest.iter().find(|other| {
-                self.virtual_ip.is_none() && other.addr().is_ipv6() == address.addr().is_ipv6()
-            }) {
-                note(
-                    destination,
-                    &format!(
-                        "gets the address {}; for {} instead, add --network {}",
-                        address.addr(),
-                        other.addr(),
-                        other.trunc()
-                    ),
-                );
+            if let Some(advice) = self.other_network(server, address.addr(), rest) {
+                note(destination, &advice);
             }
             let own = server.name().filter(|name| {
                 others
@@ -213,18 +213,68 @@ impl<'a> Cluster<'a> {
         Ok(machines)
     }
 
+    /// How a server gets one of its `other` addresses in place of the `chosen` one. Only names a network in which every server has
+    /// an address, and no public one in place of a private one.
+    fn other_network(
+        &self,
+        server: &Server<'_>,
+        chosen: IpAddr,
+        other: &[IpNet],
+    ) -> Option<String> {
+        let suits_all = |network: &IpNet| {
+            let suits = |one: &Server<'_>| {
+                let others = self.others(one);
+                !one.addresses(&others, Some(*network), None).is_empty()
+            };
+            !network.contains(&chosen) && self.servers().all(suits)
+        };
+        let is_option = |it: &&IpNet| {
+            self.virtual_ip.is_none()
+                && it.addr().is_ipv6() == chosen.is_ipv6()
+                && (is_public(chosen) || !is_public(it.addr()))
+        };
+        other.iter().filter(is_option).find_map(|other| {
+            let own = server.network_of(*other);
+            let lengths = (1..=own.prefix_len() / 8).rev().map(|bytes| 8 * bytes);
+            let wider = lengths.filter_map(|length| IpNet::new(own.addr(), length).ok());
+            let mut networks = [own].into_iter().chain(wider).map(|it| it.trunc());
+            let network = networks.find(suits_all)?;
+            Some(format!(
+                "gets the address {chosen}; for {} instead, add --network {network}",
+                other.addr()
+            ))
+        })
+    }
+
+    /// Says what the internet reaches on machines without a firewall, and how to close that.
+    fn exposure(
+        &self,
+        machines: &[Machine<'_>],
+        ranges: [&str; 2],
+        note: &mut impl FnMut(&str, &str),
+    ) {
+        let rules = |place| Rules {
+            machines: machines.iter().map(|it| it.address.addr()).collect(),
+            ranges: ranges.map(str::to_owned).into(),
+            api_port: (place < self.control_plane.len()).then_some(6443),
+        };
+        let warnings = machines.iter().enumerate().filter_map(|(place, it)| {
+            let text = rules(place).exposure(it.server.facts, it.address.addr())?;
+            Some((it.server.destination, format!("warning: {text}")))
+        });
+        for (servers, text) in grouped(warnings) {
+            text.lines().for_each(|line| note(&servers, line));
+        }
+    }
+
     fn ranges(
         &self,
         first: IpAddr,
         note: &mut impl FnMut(&str, &str),
     ) -> Result<[&'static str; 2], String> {
         let is_free = |text: &&str, with_routes: bool| {
-            let routes = self
-                .servers()
-                .flat_map(|server| server.facts.all("route"))
-                .filter_map(|route| route.parse::<IpNet>().ok());
-            // A VPN's halves of the default route say nothing about what is in use.
-            let routes = routes.filter(|route| with_routes && route.prefix_len() >= 8);
+            let routes = self.servers().flat_map(Server::routes);
+            let routes = routes.filter(|_| with_routes);
             let mut taken = self.servers().flat_map(Server::networks).chain(routes);
             let fits = |range: IpNet| {
                 range.addr().is_ipv6() == first.is_ipv6()
@@ -253,20 +303,23 @@ impl<'a> Cluster<'a> {
     fn endpoint(&self, serving: &[Machine<'_>], note: &mut impl FnMut(&str, &str)) -> String {
         let shared = self.virtual_ip.map(|address| scalar(&address.to_string()));
         let virtual_ip = match (&shared, self.endpoint) {
-            (None, None) if let [first, second, ..] = serving => {
-                let advice = format!(
-                    "kubectl reaches it at {}. While that is down, use --context {}-{}; or set endpoint.host to a DNS name for all servers",
-                    first.name, self.name, second.name
-                );
-                let spare = format!(
-                    "{} is a spare, because etcd needs three servers to outlive one",
-                    second.name
-                );
-                note(self.name, if serving.len() > 2 { &advice } else { &spare });
-                format!(
-                    "host: {}\n    nodeLocal: {{}}",
-                    scalar(&first.address.addr().to_string())
-                )
+            (None, None)
+                if let [first, rest @ ..] = serving
+                    && (!rest.is_empty() || first.external_address().is_some()) =>
+            {
+                if let Some(second) = rest.first() {
+                    let advice = format!(
+                        "kubectl reaches it at {}. While that is down, use --context {}-{}; or set endpoint.host to a DNS name for all servers",
+                        first.name, self.name, second.name
+                    );
+                    let spare = format!(
+                        "{} is a spare, because etcd needs three servers to outlive one",
+                        second.name
+                    );
+                    note(self.name, if serving.len() > 2 { &advice } else { &spare });
+                }
+                let host = first.external_address().unwrap_or(first.address.addr());
+                format!("host: {}\n    nodeLocal: {{}}", scalar(&host.to_string()))
             }
             (None, None) => return String::new(),
             (None, Some(host)) => return format!("  endpoint:\n    host: {}\n", scalar(host)),
@@ -311,7 +364,7 @@ impl<'a> Cluster<'a> {
     ) -> Result<Vec<File>, String> {
         let mut exempt: Vec<String> = machines
             .iter()
-            .map(|machine| machine.address.trunc().to_string())
+            .map(|it| it.server.network_of(it.address).to_string())
             .collect();
         exempt.extend(self.virtual_ip.map(|address| address.to_string()));
         exempt.extend(self.endpoint.into_iter().chain(ranges).map(str::to_owned));
@@ -333,17 +386,23 @@ impl<'a> Cluster<'a> {
     /// Writes `spec.machines`.
     fn list(&self, text: &mut String, machines: &[Machine<'_>], serves: bool) {
         text.push_str("  machines:\n");
-        for Machine {
-            server,
-            name,
-            address,
-        } in machines
-        {
-            let address = scalar(&address.addr().to_string());
+        for machine in machines {
+            let (server, address) = (machine.server, scalar(&machine.address.addr().to_string()));
             let _ = writeln!(
                 text,
-                "  - name: {}\n    address: {address}\n    ssh: {{destination: {}}}",
-                scalar(name),
+                "  - name: {}\n    address: {address}",
+                scalar(&machine.name)
+            );
+            if let Some(external) = machine.external_address().filter(|_| serves) {
+                let _ = writeln!(
+                    text,
+                    "    externalAddress: {}",
+                    scalar(&external.to_string())
+                );
+            }
+            let _ = writeln!(
+                text,
+                "    ssh: {{destination: {}}}",
                 scalar(server.destination)
             );
             // Workers, and machines with a virtual IP, get it without being told.

@@ -56,7 +56,7 @@ fn owner(state: &State, servers: &[Server<'_>]) -> Owner {
     let is_one = |server: &Server<'_>| match &known[..] {
         // A checkout has no kubeconfig, and that of a founding lists no servers yet.
         [] => server.facts.is("kubernetes") || server.facts.is("founding"),
-        known => known.iter().any(|address| server.facts.owns(*address)),
+        known => (known.iter()).any(|at| server.facts.owns(*at) || server.reached() == Some(*at)),
     };
     match servers.iter().any(is_one) {
         true => Owner::These,

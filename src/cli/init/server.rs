@@ -1,13 +1,14 @@
 //! What a server has said about itself, as fields of a machine. Pure.
 
 use std::cmp::Reverse;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use ipnet::IpNet;
 use serde_json::{Value, json};
 
 use crate::crd::rules::{RESERVED_MACHINE_ENDS, RESERVED_MACHINE_NAMES};
 use crate::deliver::facts::Facts;
+use crate::deliver::firewall::is_public;
 use crate::domain::{NodeName, show};
 use crate::resolve::fields::CRI_SOCKET;
 
@@ -30,19 +31,43 @@ impl Server<'_> {
         self.facts.addresses().map(|(own, _)| own)
     }
 
-    /// The addresses that may be its own, best first: in the network of `beside`, in that of most `others`, the one that SSH has
-    /// reached, that of its default route. One that another server has too is behind a NAT, or of a bridge for containers.
+    /// Its routes, but for a VPN's halves of the default route, which say nothing about what is in use.
+    pub(super) fn routes(&self) -> impl Iterator<Item = IpNet> {
+        let routes = self.facts.all("route");
+        let routes = routes.filter_map(|route| route.parse::<IpNet>().ok());
+        routes.filter(|route| route.prefix_len() >= 8)
+    }
+
+    /// The network of one of its addresses. Clouds give an address without a prefix, and a route to its network.
+    pub(super) fn network_of(&self, own: IpNet) -> IpNet {
+        let is_alone = own.prefix_len() == own.max_prefix_len();
+        let routes = self.routes().filter(|it| is_alone && it.contains(&own));
+        routes.max_by_key(IpNet::prefix_len).unwrap_or(own.trunc())
+    }
+
+    /// The address in its destination.
+    pub(super) fn reached(&self) -> Option<IpAddr> {
+        let host = self.destination.rsplit('@').next()?;
+        let with_port = || host.parse().map(|at: SocketAddr| at.ip());
+        host.parse().or_else(|_| with_port()).ok()
+    }
+
+    /// Where this computer reaches it, if that is not its `address` in the cluster. A name may stand for its public address.
+    pub(super) fn external_address(&self, address: IpAddr) -> Option<IpAddr> {
+        let public = || self.facts.number("source").filter(|it| is_public(*it));
+        let external = self.reached().or_else(public)?;
+        (external != address && !external.is_loopback()).then_some(external)
+    }
+
+    /// The addresses that may be its own, best first: in the network of `beside`, in a private one with the `others`, in that of
+    /// most of them, the one that SSH has reached, that of its default route. One that another server has too is behind a NAT, or
+    /// of a bridge for containers.
     pub(super) fn addresses(
         &self,
         others: &[&Server<'_>],
         network: Option<IpNet>,
         beside: Option<IpAddr>,
     ) -> Vec<IpNet> {
-        let host = self.destination.rsplit('@').next().unwrap_or_default();
-        let reached = host
-            .parse()
-            .or_else(|_| host.parse().map(|at: std::net::SocketAddr| at.ip()))
-            .ok();
         let source: Option<IpAddr> = self.facts.number("source");
         let theirs = || {
             others
@@ -57,16 +82,19 @@ impl Server<'_> {
         };
         let mut own: Vec<IpNet> = self.networks().filter(fits).collect();
         own.sort_by_key(|own| {
-            let is_near = beside.is_some_and(|other| own.contains(&other));
+            let network = self.network_of(*own);
+            let is_near = beside.is_some_and(|other| network.contains(&other));
             // Nearly every machine shares an IPv6 prefix with its neighbours, and most people mean IPv4.
             let shared = theirs()
-                .filter(|address| address.is_ipv4() && own.contains(address))
+                .filter(|address| address.is_ipv4() && network.contains(address))
                 .count();
             (
                 !is_near,
+                shared == 0 || is_public(own.addr()),
                 Reverse(shared),
-                Some(own.addr()) != reached,
+                Some(own.addr()) != self.reached(),
                 Some(own.addr()) != source,
+                Reverse(network.prefix_len()),
             )
         });
         own

@@ -88,7 +88,7 @@ fn a_firewall_that_only_has_the_ports_open_gets_the_ranges() {
     );
     let said = findings([&[], &[], &["@firewall firewalld", "@closed 10.244.0.0/16"]]);
     assert!(
-        said[0].contains("for from in 10.0.0.1 10.0.0.2 10.244.0.0/16; do firewall-cmd")
+        said[0].contains("for from in 10.0.0.1 10.0.0.2 10.0.0.3 10.244.0.0/16; do firewall-cmd")
             && !said[0].contains("6443"),
         "{said:?}"
     );

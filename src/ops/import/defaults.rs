@@ -157,6 +157,7 @@ pub(super) fn machine(name: String, address: String) -> Machine {
         name,
         address,
         failure_domain: None,
+        external_address: None,
         provider_id: None,
         ssh: None,
         hostname: None,

@@ -10,7 +10,7 @@ use crate::conditions::{ETCD_HEALTHY, PAUSED, RECONCILING, Reason, STALLED, true
 use crate::crd::MemberStatus;
 use crate::objects::hold::Hold;
 use crate::report::probes::{Operator, Port, Refusal};
-use crate::report::view::stand_ins;
+use crate::report::view::{has_address, stand_ins};
 use crate::report::{Phase, joined, message, span, stalled};
 
 const POLICIES: &str = "validatingwebhookconfigurations,validatingadmissionpolicybindings";
@@ -91,7 +91,7 @@ pub(super) fn of_endpoint(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Option
     let url = facts.view.status()?.endpoint.as_ref()?;
     let parsed: http::Uri = url.parse().ok()?;
     let host = parsed.host()?.trim_matches(['[', ']']);
-    let owner = spec.machines.iter().find(|it| it.address == host);
+    let owner = spec.machines.iter().find(|it| has_address(it, host));
     let is_explained = machines
         .iter()
         .any(|it| owner.is_some_and(|owner| owner.name == it.name) && it.state != State::Serving);

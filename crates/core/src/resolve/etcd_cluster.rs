@@ -197,6 +197,7 @@ fn only_etcd(checker: &mut Checker, machines: &[crd::Machine]) {
             ("taints", machine.taints.is_some()),
             ("caDirectories", machine.ca_directories.is_some()),
             ("bindPort", machine.bind_port.is_some()),
+            ("externalAddress", machine.external_address.is_some()),
             ("providerID", machine.provider_id.is_some()),
         ];
         for (field, _) in given.into_iter().filter(|(_, given)| *given) {

@@ -70,7 +70,7 @@ fn behind_nat() -> [String; 4] {
     [1, 2, 3, 4].map(|number| {
         format!(
             "@hostname node-{number}\n@address 10.0.2.15/24 dynamic\n@source 10.0.2.15\n@address 172.17.0.1/16 static\n\
-             @address 198.51.{number}.7/24 static\n@address 192.168.56.{number}/24 static\n@route 10.0.0.0/8\n@route 0.0.0.0/1"
+             @address 172.20.{number}.7/24 static\n@address 192.168.56.{number}/24 static\n@route 10.0.0.0/8\n@route 0.0.0.0/1"
         )
     })
 }
@@ -98,18 +98,77 @@ fn every_node_gets_an_address_that_the_others_can_reach() {
     let (address, notes) = second("").unwrap();
     assert!(
         address == "192.168.56.2"
-            && notes.contains("for 198.51.2.7 instead, add --network 198.51.2.0/24"),
+            && notes.contains("for 172.20.2.7 instead, add --network 172.20.0.0/16"),
         "{address} {notes}"
     );
     assert_eq!(
-        second("198.51.0.0/16"),
-        Ok((json!("198.51.2.7"), String::new()))
+        second("172.20.0.0/16"),
+        Ok((json!("172.20.2.7"), String::new()))
     );
     assert!(
         second("10.0.2.0/24")
             .unwrap_err()
             .contains("it has: 10.0.2.15/24, ")
     );
+}
+
+/// Each has a public address, and `more` with its number in place of `N`.
+fn rented(more: &str) -> [String; 4] {
+    [1, 2, 3, 4].map(|number: u8| {
+        format!("@hostname node-N\n@address 203.0.113.N/32 static\n@source 203.0.113.N\n{more}")
+            .replace('N', &number.to_string())
+    })
+}
+
+#[test]
+fn rented_servers_use_their_private_network_and_people_the_public_one() {
+    let routed = "@address 10.0.0.N/32 dynamic\n@route 10.0.0.0/16";
+    let with_a_decoy = "@address 10.10.0.N/16 static\n@address 10.0.0.N/20 static";
+    for private in [routed, with_a_decoy] {
+        let spec = json!(spec("", &rented(private)));
+        assert_eq!(
+            spec["endpoint"],
+            json!({"host": "203.0.113.1", "nodeLocal": {}})
+        );
+        let second = &spec["machines"][1];
+        assert_eq!(
+            [&second["address"], &second["externalAddress"]],
+            ["10.0.0.2", "203.0.113.2"]
+        );
+    }
+}
+
+#[test]
+fn the_advised_network_gives_each_server_its_other_address() {
+    // A mesh VPN keeps its routes in a table of its own.
+    let facts = rented("@address 100.90.N.7/32 static");
+    let with = |network: Option<IpNet>| {
+        drafted(&facts, |usual, draft| draft(Cluster { network, ..usual })).unwrap()
+    };
+    let (_, notes) = with(None);
+    let advised = notes.split("--network ").nth(1).unwrap();
+    let (written, _) = with(advised[..advised.find('/').unwrap() + 3].parse().ok());
+    let machines = &written.control_planes[0].spec.machines;
+    assert_eq!(machines[2].address, "100.90.3.7");
+}
+
+#[test]
+fn what_the_internet_can_reach_is_named_with_the_rules() {
+    let notes = |more| drafted(&rented(more), |it, draft| draft(it)).unwrap().1;
+    let open = notes("@ssh-port 2222");
+    for wanted in [
+        "not encrypted",
+        "reach etcd",
+        "ufw allow 2222/tcp; for from in 203.0.113.1 203.0.113.2 203.0.113.3 203.0.113.4 10.244.0.0/16 10.96.0.0/12;",
+    ] {
+        assert!(open.contains(wanted), "{open}");
+    }
+    assert_eq!(open.matches("allow 6443").count(), 1, "{open}");
+    let closed = notes("@filters yes");
+    assert!(closed.contains("not encrypted") && !closed.contains("ufw"));
+    let private = notes("@address 10.0.0.N/24 static\n@prefers-firewalld yes");
+    assert!(private.contains("firewall-cmd") && !private.contains("etcd"));
+    assert_eq!(notes("@address 10.0.0.N/24 static\n@filters yes"), "");
 }
 
 #[test]
@@ -240,7 +299,7 @@ fn machines_get_what_kubeadm_would_detect() {
     };
     let spec = spec("10.96.0.10", &[1, 2, 3, 4, 5].map(server));
     let first = json!({
-        "name": "node-1", "address": "10.96.0.1", "ssh": {"destination": "ubuntu@host"},
+        "name": "node-1", "address": "10.96.0.1", "externalAddress": "192.0.2.1", "ssh": {"destination": "ubuntu@host"},
         "criSocket": "unix:///var/run/crio/crio.sock", "resolvConf": "/run/systemd/resolve/resolv.conf",
         "caDirectories": ["/etc/pki/ca-trust"],
     });

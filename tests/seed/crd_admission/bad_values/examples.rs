@@ -49,6 +49,7 @@ pub fn of(kind: &str) -> Vec<Value> {
             let machine = json!({
                 "name": "etcd-1", "address": "198.18.0.41", "bindPort": 6443, "labels": {"disk": "ssd"},
                 "taints": taints(), "caDirectories": ["/etc/pki/tls/certs"], "providerID": "metal:///etcd-1",
+                "externalAddress": "203.0.113.41",
             });
             let spec = json!({
                 "machines": [machine], "machineConfig": references(), "rollout": {"drain": "Minor"}, "certificates": rotation(),
@@ -109,6 +110,7 @@ fn control_plane() -> Value {
     ]);
     machines[0]["bindPort"] = json!(6443);
     machines[0]["providerID"] = json!("metal:///cp-1");
+    machines[0]["externalAddress"] = json!("203.0.113.11");
     machines[0]["caDirectories"] = json!(["/etc/pki/tls/certs"]);
     machines[0]["labels"] = json!({"disk": "ssd"});
     machines[0]["taints"] = taints();

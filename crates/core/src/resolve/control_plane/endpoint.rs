@@ -11,7 +11,7 @@ use crate::domain::{ControlPlane, HostPort, UserFile};
 use crate::machine::binding::{self, Binding};
 use crate::machine::virtual_ip::{FORWARDER, Forwarder, NODE_LOCAL};
 use crate::objects::names::ANNOTATION_ACCEPT_ENDPOINT;
-use crate::resolve::fields::Checker;
+use crate::resolve::fields::{self, Checker};
 
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 pub struct Endpoints {
@@ -211,6 +211,12 @@ pub(super) fn complete(
         control_plane
             .files
             .push(UserFile::derived_json(FORWARDER, &forwarder));
+    }
+    for machine in &object.spec.machines {
+        let path = format!("spec.machines[{}].externalAddress", machine.name);
+        let given = machine.external_address.as_deref();
+        let address = given.and_then(|text| fields::address(checker, &path, text));
+        hosts.extend(address.map(|address| address.to_string()));
     }
     let names = &mut control_plane.api_server.cert_sans;
     for host in hosts {

@@ -1,0 +1,100 @@
+//! The rules that a machine's firewall needs, and what the internet reaches without one. Pure.
+
+use std::net::IpAddr;
+
+use super::facts::Facts;
+use super::{Host, Network};
+
+/// What a machine has to admit. That covers any network plugin.
+pub(crate) struct Rules {
+    pub machines: Vec<IpAddr>,
+    /// Those of pods and Services.
+    pub ranges: Vec<String>,
+    /// `None`: it has no API server.
+    pub api_port: Option<u16>,
+}
+
+/// Whether the internet may have a route to it.
+pub(crate) fn is_public(address: IpAddr) -> bool {
+    match address {
+        IpAddr::V4(v4) => {
+            // Those of carriers' NATs and mesh VPNs, and those of labs.
+            let is_reserved = matches!(v4.octets(), [100, 64..128, ..] | [198, 18 | 19, ..]);
+            !(is_reserved || v4.is_private() || v4.is_loopback() || v4.is_link_local())
+        }
+        IpAddr::V6(v6) => matches!(v6.segments(), [0x2000..0x4000, ..]),
+    }
+}
+
+impl Rules {
+    pub(super) fn of(network: &Network, host: &Host) -> Self {
+        let machines = network.servers.iter().chain(&network.workers);
+        Self {
+            machines: machines.filter_map(|it| it.address).collect(),
+            ranges: network.ranges.clone(),
+            api_port: network.api_ports.get(&host.name).copied(),
+        }
+    }
+
+    /// One line for `ufw`, or else for firewalld.
+    pub(super) fn commands(&self, firewall: &str) -> String {
+        let machines = self.machines.iter().map(IpAddr::to_string);
+        let sources = Vec::from_iter(machines.chain(self.ranges.iter().cloned())).join(" ");
+        let api = self.api_port;
+        if firewall == "ufw" {
+            let api = api.map_or_else(String::new, |port| format!("; ufw allow {port}/tcp"));
+            let routes = self.ranges.join(" ");
+            return format!(
+                "for from in {sources}; do ufw allow from $from; done; for range in {routes}; do ufw route allow from $range; ufw route allow to $range; done{api}"
+            );
+        }
+        let api = api.map_or_else(String::new, |port| {
+            format!("firewall-cmd --permanent --add-port={port}/tcp; ")
+        });
+        format!(
+            "for from in {sources}; do firewall-cmd --permanent --zone=trusted --add-source=$from; done; {api}firewall-cmd --reload"
+        )
+    }
+
+    /// What the internet can do to a machine that has this `address` in the cluster. A private one does not protect it, because
+    /// VXLAN and the kubelet listen at all addresses.
+    pub(crate) fn exposure(&self, facts: &Facts, address: IpAddr) -> Option<String> {
+        const PLAIN: &str = "etcd and the pods use public addresses, and the pods' traffic is not encrypted; give the servers a private network";
+        let mut own = facts.addresses().map(|(own, _)| own.addr());
+        let is_open = own.any(|own| is_public(own) && own.is_ipv6() == address.is_ipv6());
+        if !is_open || facts.is("filters") {
+            return is_public(address).then(|| PLAIN.to_owned());
+        }
+        let mut ssh: Vec<u16> = (facts.all("ssh-port").take(8))
+            .filter_map(|port| port.parse().ok())
+            .collect();
+        ssh.extend(ssh.is_empty().then_some(22));
+        let each = |rule: fn(&u16) -> String| String::from_iter(ssh.iter().map(rule));
+        let (firewall, commands) = match facts.is("prefers-firewalld") {
+            true => (
+                "firewalld",
+                format!(
+                    "{}systemctl enable --now firewalld; {}",
+                    each(|port| format!("firewall-offline-cmd --add-port={port}/tcp; ")),
+                    self.commands("firewalld")
+                ),
+            ),
+            false => (
+                "ufw",
+                format!(
+                    "{}{}; ufw --force enable",
+                    each(|port| format!("ufw allow {port}/tcp; ")),
+                    self.commands("ufw")
+                ),
+            ),
+        };
+        let (plain, etcd) = match is_public(address) {
+            true => (format!("{PLAIN}. There is"), "etcd, "),
+            false => ("has a public address and".to_owned(), ""),
+        };
+        Some(format!(
+            "{plain} no firewall, so anyone can send packets into the pod network, and reach {etcd}the kubelet and the agent; unless \
+             your provider's firewall admits only SSH and the API, install {firewall}, and run this as root there:\n      {commands}"
+        ))
+    }
+}
