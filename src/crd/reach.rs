@@ -38,8 +38,7 @@ pub struct Installation {
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Download {
-    /// The release that agents keep installed, such as `2.3.4`. Needs `sha256` unless Seedbed knows it. Default: the program is
-    /// installed once, and never changed.
+    /// The release that agents keep installed, such as `2.3.4`. Default: the program is installed once, and never changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 32))]
     pub version: Option<String>,
@@ -48,7 +47,8 @@ pub struct Download {
     #[schemars(length(min = 1, max = 1024))]
     #[x_kube(validation = rules::program_url())]
     pub template: Option<String>,
-    /// SHA-256 of the file by architecture, such as `amd64`. Default: those of the official release, which also fit a mirror.
+    /// SHA-256 of the file by architecture, such as `amd64`. Default: those of the official release, which also fit a mirror. If
+    /// Seedbed does not know the release, machines read its makers' checksum file, beside the download.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "super::schema::checksums")]
     #[x_kube(validation = rules::architectures())]

@@ -4,6 +4,7 @@ mod backups;
 mod buckets;
 mod credentials;
 mod founding;
+mod programs;
 mod refusals;
 
 use testbed::build::{self, Component};
@@ -28,6 +29,7 @@ const BAD_DAYS: Steps = steps![
     backups::all_servers_lost,
 ];
 const ONE_SERVER: Steps = steps![buckets::locked_bucket_and_service];
+const UNKNOWN_RELEASES: Steps = steps![programs::checksum_files];
 
 #[test]
 fn journey() {
@@ -45,6 +47,9 @@ fn journey() {
         }),
         (ONE_SERVER, |steps| {
             build::ensure(Component::S3)?;
+            on_servers(1, "", |site| steps.run(|step| step(site)))
+        }),
+        (UNKNOWN_RELEASES, |steps| {
             on_servers(1, "", |site| steps.run(|step| step(site)))
         }),
     ]);

@@ -14,12 +14,16 @@ use super::{disk, image};
 use crate::bounds::Bound;
 use crate::domain::{KubeVersion, KubeletSource, hex, show, untrusted};
 use crate::machine::KUBELET_SOURCE;
+use crate::machine::programs::checksums_url;
 
 /// The program that the kubelet's systemd unit starts.
 pub(super) const KUBELET: &str = "/usr/bin/kubelet";
 
 /// Temporary mount point of an image.
 const IMAGE: &str = "/run/seedbed-kubelet";
+
+/// runc lists a dozen files and a signature in 2 KiB.
+const CHECKSUM_FILE_BYTES: u64 = 64 << 10;
 
 /// The administrator's files with arguments for the kubelet, which its unit reads.
 const ENVIRONMENT_FILES: [&str; 2] = ["/etc/default/kubelet", "/etc/sysconfig/kubelet"];
@@ -119,7 +123,7 @@ fn check_arguments(version: KubeVersion) -> Result<(), String> {
 fn of_server(url: &str, expected: Option<&String>, version: KubeVersion) -> Result<(), String> {
     let expected = match expected {
         Some(hash) => hash.clone(),
-        None => published(&format!("{url}.sha256"))?,
+        None => published(&checksums_url("kubelet", url), "")?,
     };
     let mut found = String::new();
     download(url, |from| {
@@ -169,18 +173,20 @@ fn check_room() -> Result<(), String> {
     }
 }
 
-/// The SHA-256 that a server publishes: the first 64 characters at this URL.
-fn published(url: &str) -> Result<String, String> {
-    let mut hash = [0; 64];
+/// The SHA-256 that a server publishes at this URL, in the first line that ends with `name`.
+pub(super) fn published(url: &str, name: &str) -> Result<String, String> {
+    let mut text = Vec::new();
     download(url, |from| {
-        from.read_exact(&mut hash)?;
+        from.take(CHECKSUM_FILE_BYTES).read_to_end(&mut text)?;
         io::copy(from, &mut io::sink()).map(drop)
     })?;
-    let hash = String::from_utf8_lossy(&hash).to_lowercase();
-    match hash.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-        true => Ok(hash),
-        false => Err(format!("{url} has no SHA-256")),
-    }
+    checksum_in(&String::from_utf8_lossy(&text), name).ok_or_else(|| format!("{url} has no SHA-256"))
+}
+
+fn checksum_in(text: &str, name: &str) -> Option<String> {
+    let hash = text.lines().find(|line| line.ends_with(name))?.get(..64)?;
+    let is_hash = hash.bytes().all(|byte| byte.is_ascii_hexdigit());
+    is_hash.then(|| hash.to_lowercase())
 }
 
 /// `curl` that writes the content of a URL to its standard output. The machine's own curl knows its CAs.
@@ -370,6 +376,16 @@ mod tests {
             why.starts_with("/usr/bin/kubelet cannot be replaced: "),
             "{why}"
         );
+    }
+
+    #[test]
+    fn a_list_of_checksums_gives_that_of_the_named_file() {
+        let [a, b] = ["a", "B"].map(|digit| digit.repeat(64));
+        let signed = format!("-----BEGIN PGP SIGNED MESSAGE-----\n\n{a}  runc.amd64\n{b}  runc.arm64\n");
+        assert_eq!(checksum_in(&signed, "runc.arm64"), Some(b.to_lowercase()));
+        assert_eq!(checksum_in(&signed, "runc.s390x"), None);
+        assert_eq!(checksum_in(&a, ""), Some(a));
+        assert_eq!(checksum_in(&"<html>".repeat(20), ""), None);
     }
 
     #[test]

@@ -81,11 +81,18 @@ fn fetch(state: &Path, program: Program, release: &Release) -> Result<Vec<(PathB
     let (name, failed) = (place.file_name().unwrap_or_default(), |error: std::io::Error| format!("{}: {error}", folder.display()));
     disk::unless_missing(fs::remove_dir_all(&folder)).and_then(|()| fs::create_dir_all(&folder)).map_err(failed)?;
     let url = release.url.replace("{architecture}", program::architecture());
-    let expected = program::pinned(&field, &release.sha256, program::architecture())?;
+    let (expected, source) = match program::pinned(&field, &release.sha256, program::architecture())? {
+        Some(hash) => (hash.clone(), format!("{field}.sha256")),
+        None => {
+            let list = programs::checksums_url(program.field(), &url);
+            let name = (program == Program::Runc).then(|| format!("runc.{}", program::architecture()));
+            (program::published(&list, &name.unwrap_or_default())?, list)
+        }
+    };
     let (download, mut found) = (folder.join("download"), String::new());
     program::download(&url, |from| program::receive(from, &mut File::create(&download)?).map(|hash| found = hash))?;
-    if expected != Some(&found) {
-        return Err(format!("{field}.sha256 does not match {url}, which has {found}"));
+    if expected != found {
+        return Err(format!("{source} does not match {url}, which has {found}"));
     }
     let binaries = folder.join(if program == Program::Containerd { "bin" } else { "" });
     if program == Program::Runc {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use seedbed_core::workload::addon;
 
 use crate::deliver::REPOSITORY;
+use crate::machine::programs::checksums_url;
 use crate::machine_config::script::Needs;
 use crate::ops::manifest::{Manifest, UNKNOWN_IMAGE};
 use crate::ops::objects::Objects;
@@ -40,7 +41,7 @@ pub(super) fn list(manifest: &Manifest, objects: Objects) -> Result<String> {
                 match download.sha256.get(architecture) {
                     Some(sum) => files.extend([format!("{url} {sum}")]),
                     None if download.sha256.is_empty() => {
-                        files.extend([format!("{url}.sha256"), url])
+                        files.extend([checksums_url(&download.program, &url), url])
                     }
                     None => {}
                 }

@@ -140,7 +140,7 @@ fn raise(
         *download = releases.find(|it| numbers(&it.version) == Some(newest)).map(|release| Download {
             template: Some(release.url.replace(&release.version, "{version}")),
             version: Some(release.version.clone()),
-            sha256: Some(release.sha256.clone()),
+            sha256: Some(release.sha256.clone()).filter(|sums| !sums.is_empty()),
         });
         let (field, version) = (program.field(), newest.map(|part| part.to_string()).join("."));
         Some(format!("Machines keep {field} {version}; write that into machineConfig.installation in the manifest."))

@@ -24,7 +24,7 @@ pub struct Release {
     pub version: String,
     /// With the placeholder `{architecture}`.
     pub url: String,
-    /// By architecture.
+    /// By architecture. Empty: the server has it, at [`checksums_url`].
     pub sha256: BTreeMap<String, String>,
 }
 
@@ -47,6 +47,16 @@ impl Program {
             Self::Runc => "/usr/local/sbin/runc",
             Self::CniPlugins => "/opt/cni/bin/bridge",
         }
+    }
+}
+
+/// Where the makers of a `program` publish the checksum of its download. `install.sh` has the same rule.
+#[doc(hidden)]
+pub fn checksums_url(program: &str, url: &str) -> String {
+    match (program, url.rsplit_once('/')) {
+        ("containerd", _) => format!("{url}.sha256sum"),
+        ("runc", Some((folder, _))) => format!("{folder}/runc.sha256sum"),
+        _ => format!("{url}.sha256"),
     }
 }
 

@@ -64,7 +64,7 @@ pub struct Download {
     pub program: String,
     /// With the placeholder `{architecture}`.
     pub url: String,
-    /// By architecture. Empty: the server has it, at the URL with `.sha256`.
+    /// By architecture. Empty: the server has it, in the file that `programs::checksums_url` names.
     pub sha256: BTreeMap<String, String>,
 }
 

@@ -30,11 +30,16 @@ get() {
 download() {
     echo "seedbed: installing $1"
     field=$2 url=$(printf %s "$3" | sed "s/{architecture}/$arch/g") sum=
+    case $1 in
+    containerd) sums=$url.sha256sum line= ;;
+    runc) sums=${url%/*}/runc.sha256sum line="runc.$arch\$" ;;
+    *) sums=$url.sha256 line= ;;
+    esac
     shift 3
     for pair; do case $pair in "$arch"=* | "$(uname -m)"=*) sum=${pair#*=} ;; esac done
     if [ $# = 0 ]; then
-        get "$url.sha256" "$tmp/sum"
-        sum=$(head -c 64 "$tmp/sum")
+        get "$sums" "$tmp/sum"
+        sum=$(grep -e "$line" "$tmp/sum" | head -c 64)
     fi
     [ "$sum" ] || fail "$field.sha256 has no checksum for $arch; add one"
     get "$url" "$tmp/file"

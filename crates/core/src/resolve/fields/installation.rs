@@ -11,7 +11,7 @@ use crate::machine::programs::{self, Program, Programs, Release, numbers};
 
 const PATH: &str = "spec.machineConfig.installation";
 
-/// An official release. A spec may name it without checksums, so none is ever removed.
+/// An official release. A mirror need not have the checksum file of one that is listed here, so none is ever removed.
 #[derive(Clone, Copy)]
 struct Pinned {
     version: &'static str,
@@ -174,11 +174,6 @@ fn release(checker: &mut Checker, field: &str, program: Program, given: &Downloa
     {
         let message = format!("{} is no release; write it as {newest}", show(version));
         checker.invalid(format!("{field}.version"), message);
-    } else if sha256.is_empty() {
-        let message = format!(
-            "is required, because Seedbed does not know {version}; give the checksum of its download for each architecture, or choose {newest}"
-        );
-        checker.invalid(format!("{field}.sha256"), message);
     }
     let template = given.template.as_deref().unwrap_or(usual.template);
     Release {
