@@ -62,14 +62,22 @@ fn version(path: &Path) -> Option<[u32; 3]> {
     said.ok()?.lines().next()?.split_whitespace().find_map(numbers)
 }
 
-/// containerd only promises to read what the minor release before has stored.
+/// containerd only promises to read what the minor release before has stored, or the previous one with long-term support.
 fn check_step(program: Program, has: Option<[u32; 3]>, wanted: &str) -> Result<(), String> {
-    match has.zip(numbers(wanted)).filter(|_| program == Program::Containerd) {
-        Some(([major, minor, patch], [to_major, to_minor, _])) if major != to_major || to_minor > minor + 1 => Err(format!(
-            "containerd {major}.{minor}.{patch} cannot go to {wanted} in one step; choose a release of {major}.{} first",
-            minor + 1
+    let versions = has.zip(numbers(wanted)).filter(|_| program == Program::Containerd);
+    let Some(([major, minor, patch], [to_major, to_minor, _])) = versions else {
+        return Ok(());
+    };
+    let (next, is_promised) = match (major, minor) {
+        (1, 7) => ((2, 3), to_major == 2 && [0, 3].contains(&to_minor)),
+        _ => ((major, minor + 1), false),
+    };
+    match is_promised || major == to_major && to_minor <= minor + 1 {
+        true => Ok(()),
+        false => Err(format!(
+            "containerd {major}.{minor}.{patch} cannot go to {wanted} in one step; choose a release of {}.{} first",
+            next.0, next.1
         )),
-        _ => Ok(()),
     }
 }
 
@@ -130,4 +138,21 @@ pub(super) fn prove() -> Result<(), String> {
     let started = ctr(&["run", "--detach", "--null-io", image, TRIAL]);
     remove();
     started.map(drop).map_err(|why| format!("the new programs start no container: {why}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn containerd_takes_only_the_steps_that_its_makers_support() {
+        let step = |has, wanted| check_step(Program::Containerd, numbers(has), wanted);
+        for (has, wanted) in [("2.2.7", "2.3.4"), ("2.3.5", "2.3.4"), ("1.7.28", "2.3.4")] {
+            assert_eq!(step(has, wanted), Ok(()));
+        }
+        for (has, wanted, first) in [("2.1.0", "2.3.4", "2.2"), ("1.7.28", "2.4.0", "2.3"), ("1.6.20", "2.3.4", "1.7")] {
+            let advice = format!("choose a release of {first} first");
+            assert!(step(has, wanted).unwrap_err().ends_with(&advice));
+        }
+    }
 }
