@@ -73,12 +73,17 @@ pub(super) async fn run(probe: &Probe<'_>, sessions: &[Session]) -> Vec<Finding>
     probe.judge(&found)
 }
 
-/// The registry of an image, as containerd names it.
-fn registry(image: &str) -> &str {
-    let first = image.split_once('/').map(|(first, _)| first);
-    first
-        .filter(|first| first.contains(['.', ':']) || *first == "localhost")
-        .unwrap_or("docker.io")
+/// The registry of an image as containerd names it, and the path of its manifest below `/v2` there.
+fn manifest_of(image: &str) -> (&str, String) {
+    let is_host = |(first, _): &(&str, &str)| first.contains(['.', ':']) || *first == "localhost";
+    let (registry, rest) = (image.split_once('/').filter(is_host)).unwrap_or(("docker.io", image));
+    let (tagged, digest) = rest.split_once('@').unzip();
+    let tagged = tagged.unwrap_or(rest);
+    let (name, tag) = tagged.split_once(':').unwrap_or((tagged, "latest"));
+    let is_official = registry == "docker.io" && !name.contains('/');
+    let owner = if is_official { "library/" } else { "" };
+    let reference = digest.unwrap_or(tag);
+    (registry, format!("{owner}{name}/manifests/{reference}"))
 }
 
 /// The first URL of this kind that a machine does not reach, and why.
@@ -207,10 +212,8 @@ impl Probe<'_> {
             .filter(|_| needs.configures_containerd);
         let lacking =
             images.filter(|image| !image.starts_with(REPOSITORY) && !facts.has("image", image));
-        for name in lacking
-            .map(|image| registry(image))
-            .collect::<BTreeSet<_>>()
-        {
+        // One image of each registry. A registry that answers may still refuse this machine.
+        for (name, path) in BTreeMap::from_iter(lacking.map(|image| manifest_of(image))) {
             let mirror = needs
                 .mirrors
                 .get(name)
@@ -218,7 +221,7 @@ impl Probe<'_> {
                 .map_or("", |url| url.trim_end_matches('/'));
             let _ = writeln!(
                 tasks,
-                "registry {name} https://{} {mirror}",
+                "registry {name} https://{} {path} {mirror}",
                 name.replace("docker.io", "registry-1.docker.io")
             );
         }

@@ -4,6 +4,8 @@
 #   end                           prints who has sent to the UDP port and whether it has listened until now, and stops
 # shellcheck shell=sh
 heard=/run/seedbed-probe
+manifests='application/vnd.oci.image.index.v1+json, application/vnd.docker.distribution.manifest.list.v2+json'
+manifests="$manifests, application/vnd.oci.image.manifest.v1+json, application/vnd.docker.distribution.manifest.v2+json"
 exec 2>/dev/null
 
 # reach KIND URL OPTION...
@@ -11,11 +13,14 @@ reach() {
     kind=$1 url=$2
     shift 2
     if command -v curl >/dev/null; then
-        said=$(curl -gsSL -o /dev/null -m 8 -r 0-0 --max-filesize 9999 "$@" "$url" 2>&1)
+        said=$(curl -fgsSL -o /dev/null -m 8 "$@" "$url" 2>&1)
         # 63: it is larger, and so it is there.
         case $? in 0 | 63) return ;; esac
+        # Registries want a token even for public images. containerd passes over a mirror that lacks one.
+        case $kind${mirror:+-mirror}$said in registry*'error: 401'* | registry-mirror*'error: 404'*) return ;; esac
     else
         said=$(wget -nv --spider -t 1 -T 8 --no-check-certificate "$url" 2>&1)
+        # 8: any error of the server.
         case $kind$? in *0 | registry[68]) return ;; esac
     fi
     echo "@$kind $url $(echo "$said" | tail -n 1)"
@@ -54,7 +59,7 @@ try)
     ! ufw status verbose | grep -qE '^Default: (deny|reject) \(incoming' || firewall=ufw
     ! systemctl is-active -q firewalld || [ "$(firewall-cmd --get-default-zone)" = trusted ] || firewall=firewalld
     [ ! "${firewall-}" ] || echo "@firewall $firewall"
-    while read -r what one two three; do
+    while read -r what one two three four; do
         # shellcheck disable=SC2016
         case $what in
         proxy) for_pulls="$for_pulls $one" for_downloads="$for_downloads $one" ;;
@@ -64,11 +69,17 @@ try)
             *) echo "@blocked $one $two" ;;
             esac) & ;;
         udp) bash -c 'for _ in 1 2 3; do echo "$3" >"/dev/udp/$1/$2"; sleep 0.1; done' bash "$one" "$two" "$three" & ;;
-        download) (for variable in $for_downloads; do use "$variable"; done && reach download "$one" -f) & ;;
+        download) (for variable in $for_downloads; do use "$variable"; done && reach download "$one" -r 0-0 --max-filesize 9999) & ;;
         registry)
             own=$(sed -n "s/^ *\[host\.[\"']\([^\"']*\).*/\1/p" "/etc/containerd/certs.d/$one/hosts.toml" | head -n 1)
-            # containerd may have other CAs for it than curl has.
-            (for variable in $for_pulls; do use "$variable"; done && reach registry "${three:-${own:-$two}}/v2/" -k) &
+            (
+                for variable in $for_pulls; do use "$variable"; done
+                mirror=${four:-$own}
+                base=${mirror:-$two}
+                case $base in */v2 | */v2/*) ;; *) base=${base%/}/v2 ;; esac
+                # containerd may have other CAs for it than curl has.
+                reach registry "${base%/}/$three" -kI -H "Accept: $manifests"
+            ) &
             ;;
         range) case ${firewall-} in
             ufw) ufw status | grep -qF "$one" ;;

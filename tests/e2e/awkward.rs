@@ -18,6 +18,7 @@ const USED_SERVERS: Steps = steps![
     refusals::released_virtual_ip,
     refusals::port_in_use,
     refusals::hundred_logins,
+    refusals::refusing_registry,
     refusals::firewalls_and_a_proxy,
 ];
 const BAD_DAYS: Steps = steps![

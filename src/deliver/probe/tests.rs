@@ -120,6 +120,9 @@ fn only_what_a_machine_lacks_is_tried_and_at_its_mirror() {
         |probe| probe.tasks(&probe.peers[2]),
     );
     let expected = "tcp 10.0.0.1 6443\ntcp 10.0.0.2 6443\nudp 10.0.0.2 8472 m-3\nrange 10.244.0.0/16\ndownload https://a/kubelet.amd64\n\
-                    registry docker.io https://registry-1.docker.io \nregistry registry.k8s.io https://registry.k8s.io https://m\n";
+                    registry docker.io https://registry-1.docker.io library/busybox/manifests/latest \n\
+                    registry registry.k8s.io https://registry.k8s.io pause/manifests/3 https://m\n";
     assert_eq!(tasks, expected);
+    let pinned = manifest_of("localhost:5000/a/b:1@sha256:ff");
+    assert_eq!(pinned, ("localhost:5000", "a/b/manifests/sha256:ff".into()));
 }

@@ -120,6 +120,18 @@ pub fn port_in_use(site: &Site) -> Result<()> {
         .map(drop)
 }
 
+/// Kubernetes' registry answers some providers' addresses with 403.
+pub fn refusing_registry(site: &Site) -> Result<()> {
+    let (registry, check) = (&site.servers.jump, "seedbed up -f cluster.yaml --check");
+    site.run("seedbed init ubuntu@10.0.0.11 >cluster.yaml && fit-to-testbed cluster.yaml")?;
+    registry.shell_output("sed -i '1i D:*' /srv/mirror.conf && systemctl restart mirror")?;
+    block_until("the refusal", MACHINES_LIMIT, || {
+        site.refuses(check, &["[images] cannot reach https://ghcr.io/v2/", "1 more: curl: (22)"])
+    })?;
+    registry.shell_output("sed -i 1d /srv/mirror.conf && systemctl restart mirror")?;
+    block_until("the checks to pass", MACHINES_LIMIT, || site.run(check)).map(drop)
+}
+
 /// They get through a jump host with sshd's default limits. All are one server, so `init` refuses them once each has answered.
 pub fn hundred_logins(site: &Site) -> Result<()> {
     site.run(r"printf 'Host w-*\n  HostName 10.0.0.11\n  User ubuntu\n  ProxyJump ubuntu@198.18.0.3\n' >>.ssh/config")?;

@@ -37,11 +37,13 @@ new=(openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -days 
     -CA usr/local/share/ca-certificates/testbed.crt -addext "subjectAltName=IP:$mirror,DNS:registry.k8s.io,DNS:ghcr.io" -addext basicConstraints=CA:FALSE
 rm tmp/ca.key
 chroot . update-ca-certificates
+# It answers for the registries too, as they answer a client without a token.
+echo /v2:nobody:nothing >srv/mirror.conf
 cat >etc/systemd/system/mirror.service <<'END'
 [Unit]
 ConditionHost=jump
 [Service]
-ExecStart=/bin/sh -c 'busybox httpd -p 127.0.0.1:80 -h /srv/mirror && exec socat -b 262144 OPENSSL-LISTEN:443,bind=198.18.0.3,fork,reuseaddr,verify=0,cert=/srv/mirror.pem TCP:127.0.0.1:80'
+ExecStart=/bin/sh -c 'busybox httpd -p 127.0.0.1:80 -h /srv/mirror -c /srv/mirror.conf && exec socat -b 262144 OPENSSL-LISTEN:443,bind=198.18.0.3,fork,reuseaddr,verify=0,cert=/srv/mirror.pem TCP:127.0.0.1:80'
 [Install]
 WantedBy=multi-user.target
 END
