@@ -278,6 +278,18 @@ impl Machine<'_> {
         {
             self.fail(Check::Leftovers, format!("has the data of an earlier etcd; if nothing needs it, run: mv {path} {path}.old"));
         }
+        // One that is stopped uses no port, and comes back at the next boot.
+        if let Some(unit) = facts.one("other-kubernetes").map(show) {
+            let text = format!(
+                "starts another Kubernetes at boot; uninstall that, or run: systemctl disable --now {unit}"
+            );
+            self.fail(Check::Leftovers, text);
+        }
+        // Only a warning, because it may be that of this cluster.
+        if facts.is("kubelet-certificate") {
+            let text = "has the certificate of an earlier kubelet, which the new one would use; run: rm -r /var/lib/kubelet/pki";
+            self.note(Some(Check::Leftovers), true, text);
+        }
         if let Some(file) = facts
             .one("cni")
             .filter(|_| !self.target.network.has_plugin())
@@ -386,6 +398,14 @@ impl Machine<'_> {
             };
             let text = format!("lacks {program}; run apt-get install {deb}, or dnf install {rpm}");
             self.fail(Check::Programs, text);
+        }
+        if facts.is("missing-packet-filter") && !needs.has_commands {
+            let text = "has neither iptables nor nft, so no pod with a hostPort starts there; install the package nftables";
+            self.note(Some(Check::Programs), true, text);
+        }
+        if facts.is("confines-curl") && needs.installs {
+            let text = "its AppArmor may keep curl from saving downloads in /var/lib; if they fail, run: aa-complain curl";
+            self.note(Some(Check::Programs), true, text);
         }
         const INSTALL: &str = "install it, or set spec.machineConfig.installation: {}";
         match facts.release("containerd") {

@@ -46,6 +46,12 @@ for program in ip curl wget tar gzip ctr runc; do ! has $program || fact program
 sed -n "s/^root *= *[\"']\([^\"']*\).*/\1/p" /etc/containerd/config.toml | grep -vx /var/lib/containerd | each containerd-root
 for file in /etc/cni/net.d/*.conf /etc/cni/net.d/*.conflist /etc/cni/net.d/*.json; do [ ! -e "$file" ] || fact cni "$file"; done
 [ ! -d /var/lib/etcd/member ] || fact etcd-data /var/lib/etcd/member
+[ ! -e /var/lib/kubelet/pki/kubelet-client-current.pem ] || fact kubelet-certificate yes
+for unit in k3s k3s-agent rke2-server rke2-agent k0scontroller k0sworker snap.microk8s.daemon-kubelite; do
+    [ "$(systemctl is-enabled $unit)" != enabled ] || fact other-kubernetes $unit
+done
+has iptables || has nft || fact missing-packet-filter yes
+! grep -qE '^(/usr/bin/)?curl \(enforce\)' /sys/kernel/security/apparmor/profiles || fact confines-curl yes
 for socket in /run/containerd/containerd.sock /var/run/crio/crio.sock /var/run/cri-dockerd.sock; do
     [ ! -S $socket ] || fact socket $socket
 done

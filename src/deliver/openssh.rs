@@ -198,6 +198,11 @@ impl Transport for OpenSsh {
         let said = untrusted(said.trim(), 1024);
         match status?.code() {
             Some(0) if instead.is_none() => Ok(()),
+            Some(NO_ROOT | WRONG_PASSWORD) if errors.contains("must have a tty") => {
+                Err(SshError::Failed(format!(
+                    "cannot become root: {errors}; log in as root, or add this line with visudo: Defaults !requiretty"
+                )))
+            }
             Some(NO_ROOT) => Err(SshError::NoRoot(errors)),
             Some(WRONG_PASSWORD) => Err(SshError::WrongPassword(errors)),
             Some(BROKEN) | None => Err(SshError::Lost(said)),

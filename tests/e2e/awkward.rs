@@ -19,6 +19,7 @@ const USED_SERVERS: Steps = steps![
     refusals::port_in_use,
     refusals::hundred_logins,
     refusals::refusing_registry,
+    refusals::stopped_k3s_and_requiretty,
     refusals::firewalls_and_a_proxy,
 ];
 const BAD_DAYS: Steps = steps![

@@ -77,6 +77,7 @@ fn each_fact_fails_its_own_check() {
         ("", "@disk 3000000 20000000 /var/lib/kubelet", Check::Disk),
         ("", "@port 192B", Check::Ports),
         ("", "@containerd-root /data/containerd", Check::Leftovers),
+        ("", "@other-kubernetes k3s", Check::Leftovers),
         ("", "@read-only-usr yes", Check::Programs),
         ("@program curl", "", Check::Programs),
         ("", "@containerd 1.6.20~ds1", Check::Containerd),
@@ -100,6 +101,13 @@ fn each_fact_fails_its_own_check() {
     );
     let warnings = [Check::Leftovers, Check::Address].map(|check| (Some(check), true));
     assert_eq!(found(&target(), &leased), warnings);
+    for (with, check) in [
+        ("@kubelet-certificate yes", Check::Leftovers),
+        ("@missing-packet-filter yes", Check::Programs),
+        ("@confines-curl yes", Check::Programs),
+    ] {
+        assert_eq!(found(&target(), &facts("", with)), [(Some(check), true)]);
+    }
 }
 
 #[test]

@@ -120,13 +120,40 @@ pub fn port_in_use(site: &Site) -> Result<()> {
         .map(drop)
 }
 
+/// Follows the end of each refusal, which is a line or a command.
+pub fn stopped_k3s_and_requiretty(site: &Site) -> Result<()> {
+    let (used, check) = (site.server(1), "seedbed up -f cluster.yaml --check");
+    site.run("seedbed init ubuntu@10.0.0.11 >cluster.yaml && fit-to-testbed cluster.yaml")?;
+    used.shell_output(
+        r"printf '[Service]\nExecStart=/bin/true\n[Install]\nWantedBy=multi-user.target\n' >/etc/systemd/system/k3s.service &&
+          systemctl enable -q k3s && echo 'Defaults requiretty' >/etc/sudoers.d/tty",
+    )?;
+    let advice = |start: &str| {
+        let said = site.fails(check)?;
+        let line = said.lines().find_map(|line| line.split_once(start));
+        line.map(|(_, end)| end.to_owned()).context(said.clone())
+    };
+    used.shell_output(&format!(
+        "echo '{}' >>/etc/sudoers.d/tty",
+        advice("visudo: ")?
+    ))?;
+    used.shell_output(&advice("or run: ")?)?;
+    site.run(check).map(drop)
+}
+
 /// Kubernetes' registry answers some providers' addresses with 403.
 pub fn refusing_registry(site: &Site) -> Result<()> {
     let (registry, check) = (&site.servers.jump, "seedbed up -f cluster.yaml --check");
     site.run("seedbed init ubuntu@10.0.0.11 >cluster.yaml && fit-to-testbed cluster.yaml")?;
     registry.shell_output("sed -i '1i D:*' /srv/mirror.conf && systemctl restart mirror")?;
     block_until("the refusal", MACHINES_LIMIT, || {
-        site.refuses(check, &["[images] cannot reach https://ghcr.io/v2/", "1 more: curl: (22)"])
+        site.refuses(
+            check,
+            &[
+                "[images] cannot reach https://ghcr.io/v2/",
+                "1 more: curl: (22)",
+            ],
+        )
     })?;
     registry.shell_output("sed -i 1d /srv/mirror.conf && systemctl restart mirror")?;
     block_until("the checks to pass", MACHINES_LIMIT, || site.run(check)).map(drop)
