@@ -27,6 +27,7 @@ pub mod client;
 mod dns;
 mod drain;
 mod leaders;
+pub(crate) mod network_plugin;
 mod nodes;
 pub mod pages;
 mod prepull;

@@ -1,6 +1,6 @@
 //! The built-in addons: what `init` prints, when they are applied, and what `status` says of them.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::store::Id;
 use crate::user::{Answers, SERVERS, UP, User, assert_says, with_cluster, with_user};
@@ -13,13 +13,6 @@ async fn init(user: &mut User, flags: &str) -> String {
         .await;
     user.save(&manifest);
     manifest
-}
-
-fn put(user: &User, id: &Id, mut object: Value) {
-    let mut world = user.world();
-    let now = world.clock.now();
-    object["kind"] = id.kind.into();
-    world.workload().store.put(id, object, now);
 }
 
 #[test]
@@ -61,7 +54,7 @@ fn a_cluster_without_workers_is_open_to_load_balancers_and_is_told_of_unenforced
         assert_eq!(Vec::from_iter(labels), [None; 3]);
 
         let policy = json!({"apiVersion": "networking.k8s.io/v1", "spec": {}});
-        put(user, &Id::new("NetworkPolicy", "default", "deny"), policy);
+        user.put(&Id::new("NetworkPolicy", "default", "deny"), policy);
         user.waits(150).await;
         assert_eq!(user.finds().await, ["PoliciesNotEnforced"]);
         let advice = user.looks().await["findings"][0]["advice"].to_string();
@@ -81,7 +74,7 @@ fn only_an_edit_changes_an_addon() {
         // As if another release of Seedbed had applied it.
         let mut earlier = read(user);
         earlier["spec"]["minReadySeconds"] = 1.into();
-        put(user, &id, earlier.clone());
+        user.put(&id, earlier.clone());
         user.simulation.restart();
         user.waits(120).await;
         assert_eq!(read(user)["spec"], earlier["spec"]);

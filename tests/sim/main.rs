@@ -33,6 +33,7 @@ mod interrupted;
 mod kstatus;
 mod machine;
 mod network;
+mod network_plugin;
 mod own_seed;
 mod restores;
 mod reviews;

@@ -21,6 +21,7 @@ use crate::network::client_at;
 use crate::own_seed::VIRTUAL_IP;
 use crate::servers::Servers;
 use crate::simulation::Simulation;
+use crate::store::Id;
 use crate::world::{Shared, World};
 
 pub const VERSION: &str = "v1.37.1";
@@ -174,6 +175,14 @@ pub fn with_cluster(test: impl AsyncFnOnce(&mut User)) {
 impl User {
     pub fn world(&self) -> MutexGuard<'_, World> {
         self.simulation.world.lock()
+    }
+
+    /// Stores an object in the cluster, as kubectl would.
+    pub fn put(&self, id: &Id, mut object: Value) {
+        let mut world = self.world();
+        let now = world.clock.now();
+        object["kind"] = id.kind.into();
+        world.workload().store.put(id, object, now);
     }
 
     pub fn said(&self) -> String {

@@ -16,10 +16,10 @@ use crate::kube_ext::call::within;
 use crate::kube_ext::read::get_opt;
 use crate::machine::host::Reach;
 use crate::objects::names::ANNOTATION_ACCEPT_ENDPOINT;
-use crate::resolve::control_plane::endpoint::{Endpoints, for_people};
+use crate::resolve::control_plane::endpoint::{Endpoints, for_nodes, for_people};
 use crate::runtime::own_cluster::OwnCluster;
 use crate::workload::client::CALL_DEADLINE;
-use crate::workload::{Readiness, restarts};
+use crate::workload::{Readiness, network_plugin, restarts};
 
 /// API servers reload a certificate, and forwarders start, within this time.
 const START: Duration = Duration::from_secs(45);
@@ -43,6 +43,12 @@ pub async fn follow(published: &Published<'_>, live: &Live) -> Option<(Endpoints
         Some(Unproven::Failed(_)) => since.put(Arc::new(()), now),
         _ => since.forget(),
     }
+    let pinned = match (&client, all.leaving()) {
+        (Ok(client), Some(old)) => network_plugin::pinned_to(client, &for_nodes(old))
+            .await
+            .ok(),
+        _ => None,
+    };
     let api_server = object.spec.api_server.as_ref();
     let facts = Facts {
         has_kept_failing: since.age(now) > START,
@@ -55,10 +61,11 @@ pub async fn follow(published: &Published<'_>, live: &Live) -> Option<(Endpoints
             left_out: None,
         }),
         has_kube_proxy_moved: match &client {
-            Ok(client) => live.objects_in_place && is_rolled_out(client).await,
+            Ok(client) => live.objects_in_place && pinned.is_some() && is_rolled_out(client).await,
             Err(_) => false,
         },
         operator: own_server().filter(|_| live.is_self_hosted),
+        pinned: pinned.unwrap_or_default(),
         cert_sans: api_server
             .and_then(|it| it.cert_sans.as_deref())
             .unwrap_or_default(),

@@ -27,6 +27,7 @@ use crate::objects::{kept, names};
 use crate::pki::rotation::steps::Next;
 use crate::pki::rotation::{Edit, Key, Phase, Record, first_encryption_key, secret};
 use crate::pki::secret_names::PkiSecret;
+use crate::workload::network_plugin;
 use crate::workload::rotation::{distrust, legacy_tokens, trusts_front_proxy};
 
 /// A kubelet that restarts gives its pods new tokens, and clients read theirs again within a minute.
@@ -162,7 +163,7 @@ async fn may_retire(
     workers: &Workers,
 ) -> Result<(), Hold> {
     let (object, stored, context) = (published.object, &published.found.keys, published.context);
-    let mut tokens = Vec::new();
+    let (mut tokens, mut plugins) = (Vec::new(), Vec::new());
     if next.keys.contains(&Key::ServiceAccount) {
         let (since, now) = (&context.memory.switched, context.clock.monotonic());
         let step = stored.0[&Key::ServiceAccount].record.step;
@@ -174,6 +175,7 @@ async fn may_retire(
             return Err(Hold::For("pods to read their new tokens".to_owned()));
         }
         tokens = legacy_tokens(client).await?;
+        plugins = network_plugin::installers(client).await?;
     }
     rotation::may_retire(
         object,
@@ -181,6 +183,7 @@ async fn may_retire(
         &next.keys,
         workers.left_out.as_deref(),
         &tokens,
+        &plugins,
     )
 }
 

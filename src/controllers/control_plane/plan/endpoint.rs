@@ -24,6 +24,8 @@ pub struct Facts<'a> {
     pub has_kube_proxy_moved: bool,
     /// Where the operator reaches its seed, if that is this cluster.
     pub operator: Option<HostPort>,
+    /// The DaemonSets that name the previous endpoint.
+    pub pinned: Vec<String>,
     pub cert_sans: &'a [String],
 }
 
@@ -68,7 +70,7 @@ fn hold(all: &Endpoints, facts: &Facts<'_>) -> Option<Cause> {
     if facts.accepted == Some(&wanted.to_string()) {
         return None;
     }
-    if let Some(why) = all.stranded().or_else(|| operator(all, facts)) {
+    if let Some(why) = all.stranded().or_else(|| dependent(all, facts)) {
         return Some(stalled(why));
     }
     match (&facts.unproven, &facts.workers.left_out) {
@@ -87,13 +89,21 @@ fn hold(all: &Endpoints, facts: &Facts<'_>) -> Option<Cause> {
     }
 }
 
-/// Says so if the operator itself depends on what only the previous endpoint keeps running.
-fn operator(all: &Endpoints, facts: &Facts<'_>) -> Option<String> {
+/// Says so if the operator itself or a network plugin depends on what only the previous endpoint keeps running.
+fn dependent(all: &Endpoints, facts: &Facts<'_>) -> Option<String> {
     let (old, new) = (for_nodes(all.leaving()?), for_nodes(&all.published));
-    let stays = [&new, &for_nodes(&all.wanted)].contains(&&old);
-    (!stays && facts.operator.as_ref() == Some(&old)).then(|| {
-        format!("the operator still uses {old}; run seedbed up, or set the chart's apiServer.host and apiServer.port to {new}")
-    })
+    if [&new, &for_nodes(&all.wanted)].contains(&&old) {
+        None
+    } else if facts.operator.as_ref() == Some(&old) {
+        Some(format!(
+            "the operator still uses {old}; run seedbed up, or set the chart's apiServer.host and apiServer.port to {new}"
+        ))
+    } else {
+        Some(format!(
+            "DaemonSet {} may still use {old}; give all its pods {new}, which Cilium takes from k8sServiceHost and k8sServicePort",
+            facts.pinned.first()?
+        ))
+    }
 }
 
 /// Who still uses the previous endpoint.
@@ -116,7 +126,7 @@ fn users(all: &Endpoints, facts: &Facts<'_>) -> Option<Cause> {
     let is_listed = previous.virtual_ip.is_some() && facts.cert_sans.contains(&old.host);
     let listed = is_listed
         .then(|| format!("the virtual IP {old} stays until you remove it from apiServer.certSANs"));
-    let message = operator(all, facts).or(nodes).or(listed)?;
+    let message = dependent(all, facts).or(nodes).or(listed)?;
     Some(Cause {
         reason: Reason::Idle,
         message,
@@ -159,6 +169,7 @@ mod tests {
             workers: Workers::default(),
             has_kube_proxy_moved: true,
             operator: None,
+            pinned: Vec::new(),
             cert_sans: &[],
         }
     }

@@ -166,6 +166,7 @@ pub fn may_retire(
     keys: &[Key],
     nodes: Option<&str>,
     tokens: &[String],
+    plugins: &[String],
 ) -> Result<(), Hold> {
     let mut ending = Vec::new();
     if keys.contains(&Key::ClusterCa) {
@@ -182,6 +183,12 @@ pub fn may_retire(
             format!(
                 "the tokens in these Secrets, until you create them again ({})",
                 tokens.join(", ")
+            )
+        }));
+        ending.extend((!plugins.is_empty()).then(|| {
+            format!(
+                "a network plugin that copies its token, as Calico and Multus do, unless you restart its DaemonSet now ({})",
+                plugins.join(", ")
             )
         }));
     }
