@@ -30,7 +30,15 @@ if [ ! -d "$(rustc --print target-libdir --target "$platform")" ]; then
     rustup target add "$platform"
 fi
 
+# jemalloc's configure links its trials dynamically, and would blame these faults on missing atomics. On arm64, libgcc's atomics need
+# a symbol that Debian's musl does not export. GCC 16 adds a libatomic that musl may lack.
+flags=()
+[ "$(uname -m)" != aarch64 ] || flags+=(-mno-outline-atomics)
+links() { musl-gcc "${flags[@]}" -x c -o /dev/null - <<<'int main(void) { return 0; }'; }
+links 2>/dev/null || flags+=(-fno-link-libatomic)
+links || fail "musl-gcc cannot link a program; install musl again, or build with the Dockerfile"
 export "CC_${platform//-/_}=musl-gcc"
+[ ${#flags[@]} = 0 ] || export "CFLAGS_${platform//-/_}=${flags[*]}"
 # Keep paths of the build machine out of the binary: they are private, and differ between machines.
 export RUSTFLAGS="--remap-path-prefix=$PWD=/seedbed --remap-path-prefix=${CARGO_HOME:-$HOME/.cargo}=/cargo"
 cargo build --locked --profile "$profile" --target "$platform" --package "$package" --bin "$name"
