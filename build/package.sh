@@ -66,7 +66,8 @@ helm package "$work/chart" --destination "$out" >/dev/null
     components: [inputs | split(" ") | {type: "library", name: .[1], version: .[2], purl: "pkg:\(.[0])/\(.[1])@\(.[2] | @uri)"}]
 }' >"$out/$name.cdx.json"
 
+cp build/install.sh "$out"
 cd "$out"
-sha256sum seedbed-* >SHA256SUMS
+sha256sum seedbed-* install.sh >SHA256SUMS
 mv ./* "$folder"
 ls "$folder"

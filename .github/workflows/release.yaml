@@ -6,33 +6,54 @@ on:
 permissions:
   contents: read
 jobs:
-  build:
-    runs-on: ubuntu-24.04
+  linux:
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
     container: rust:1.95.0-bookworm
+    env:
+      REGISTRY: ${{ vars.REGISTRY }}
     steps:
       - uses: actions/checkout@v4
       - uses: azure/setup-helm@v4
       - name: Check the tag and the registry
-        env:
-          REGISTRY: ${{ vars.REGISTRY }}
         run: |
           : "${REGISTRY:?set this variable of the repository, such as registry.example.net/team}"
           grep -qxF "version: ${GITHUB_REF_NAME#v}" charts/seedbed/Chart.yaml ||
             { echo "Chart.yaml has another version than tag $GITHUB_REF_NAME; set it, and tag again"; exit 1; }
-      - run: apt-get update && apt-get install --yes --no-install-recommends jq libprotobuf-dev musl-tools protobuf-compiler umoci
+      # The checkout belongs to another user than the container's, and the binary has to name its commit.
+      - run: git config --global --add safe.directory "$PWD"
+      - run: apt-get update && apt-get install --yes --no-install-recommends jq libprotobuf-dev musl-tools protobuf-compiler skopeo umoci
       - run: make dist IMAGE="$REGISTRY/seedbed"
-        env:
-          REGISTRY: ${{ vars.REGISTRY }}
+      - run: target/release/seedbed --version | grep -F "(commit $(git rev-parse --short=8 HEAD)"
+      - run: build/check-defaults.sh target/release/seedbed
       - uses: actions/upload-artifact@v4
-        with: {name: dist, path: target/dist}
+        with: {name: "${{ matrix.runner }}", path: target/dist}
+  macos:
+    strategy:
+      matrix:
+        include:
+          - {runner: macos-15, architecture: arm64}
+          - {runner: macos-15-intel, architecture: amd64}
+    runs-on: ${{ matrix.runner }}
+    steps:
+      - uses: actions/checkout@v4
+      - run: brew install protobuf
+      - run: cargo build --locked --release --bin seedbed
+      - name: Pack the CLI
+        env:
+          ARCHITECTURE: ${{ matrix.architecture }}
+        run: tar -czf "seedbed-${GITHUB_REF_NAME#v}-darwin-$ARCHITECTURE.tar.gz" LICENSE -C target/release seedbed
+      - uses: actions/upload-artifact@v4
+        with: {name: "${{ matrix.runner }}", path: seedbed-*.tar.gz}
   publish:
-    needs: build
+    needs: [linux, macos]
     runs-on: ubuntu-24.04
     permissions:
       contents: write
     steps:
       - uses: actions/download-artifact@v4
-        with: {name: dist}
       - uses: azure/setup-helm@v4
       - name: Publish the image, the chart and the files
         env:
@@ -42,9 +63,12 @@ jobs:
           GH_TOKEN: ${{ github.token }}
         run: |
           version=${GITHUB_REF_NAME#v}
-          sha256sum --check SHA256SUMS
-          skopeo login --username "$LOGIN" --password-stdin "${REGISTRY%%/*}" <<<"$PASSWORD"
+          for folder in */; do cp "$folder"* .; done
+          sha256sum seedbed-* install.sh >SHA256SUMS
+          buildah login --username "$LOGIN" --password-stdin "${REGISTRY%%/*}" <<<"$PASSWORD"
           helm registry login --username "$LOGIN" --password-stdin "${REGISTRY%%/*}" <<<"$PASSWORD"
-          skopeo copy "oci-archive:seedbed-$version-linux-amd64.oci.tar" "docker://$REGISTRY/seedbed:$version"
+          buildah manifest create seedbed
+          for archive in seedbed-*.oci.tar; do buildah manifest add seedbed "oci-archive:$archive"; done
+          buildah manifest push --all seedbed "docker://$REGISTRY/seedbed:$version"
           helm push "seedbed-$version.tgz" "oci://$REGISTRY/charts"
-          gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --draft --verify-tag seedbed-* SHA256SUMS
+          gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --draft --verify-tag seedbed-* install.sh SHA256SUMS

@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use crate::golden::check_text;
 use crate::store::Id;
 use crate::user::{Answers, SERVERS, UP, User, assert_says, with_cluster, with_user};
 
@@ -13,6 +14,16 @@ async fn init(user: &mut User, flags: &str) -> String {
         .await;
     user.save(&manifest);
     manifest
+}
+
+/// `build/check-defaults.sh` reads this file.
+#[test]
+fn init_prints_a_short_manifest() {
+    const KEY: &str = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p";
+    with_user(async |user| {
+        let init = format!("init {SERVERS} --virtual-ip 198.18.0.10 --recipient {KEY}");
+        check_text("init", &user.succeeds(&init).await);
+    });
 }
 
 #[test]

@@ -64,10 +64,40 @@ fn publishes(chart: &Path, program: &Path) -> Result<Value> {
     Ok(deployment["spec"]["template"]["spec"]["containers"][0]["image"].take())
 }
 
+/// `install.sh` takes the release from a web server, and refuses one that is damaged or incomplete.
+fn installs(release: &Path) -> Result<()> {
+    const SCRIPT: &str = r#"
+        ip link set lo up
+        mkdir -p served/{right,damaged,other}
+        for copy in served/*; do cp SHA256SUMS ./*.tar.gz "$copy"; done
+        truncate -s -1 served/damaged/*.tar.gz
+        sed -i s/-linux-/-plan9-/ served/other/SHA256SUMS
+        busybox httpd -f -p 127.0.0.1:80 -h served &
+        trap "kill $!" EXIT
+        export no_proxy=127.0.0.1
+        curl -fs --retry 20 --retry-connrefused --retry-delay 1 -o /dev/null http://127.0.0.1/right/SHA256SUMS
+        for copy in damaged other missing; do sh install.sh "http://127.0.0.1/$copy" bin 2>&1 && exit 1; done
+        test ! -e bin
+        sh install.sh http://127.0.0.1/right/ bin
+        cmp seedbed bin/kubectl-seedbed"#;
+    let mut isolated = Command::new("unshare");
+    isolated.args(["--net", "bash", "-euc", SCRIPT]);
+    let said = progress::output(isolated.current_dir(release))?;
+    for wanted in [
+        "does not have the checksum",
+        "has no binary for linux-",
+        "cannot download",
+        VERSION,
+    ] {
+        ensure!(said.contains(wanted), "{said}");
+    }
+    Ok(())
+}
+
 /// Builds the release, unless `SEEDBED_PROGRAM` names a program to pack.
 #[test]
 fn the_files_of_a_release_publish_a_control_plane() -> Result<()> {
-    packages::ensure(&["jq", "umoci"].map(|name| Program {
+    packages::ensure(&["busybox", "curl", "jq", "umoci"].map(|name| Program {
         name,
         package: name,
     }))?;
@@ -82,9 +112,11 @@ fn the_files_of_a_release_publish_a_control_plane() -> Result<()> {
     progress::output(make.args(["dist", &format!("IMAGE={IMAGE}")]))?;
 
     let checked = shell(folder, "sha256sum --check SHA256SUMS")?;
-    assert_eq!(checked.lines().count(), 4, "{checked}");
+    assert_eq!(checked.lines().count(), 5, "{checked}");
     let cli = shell(folder, "tar -xf *.tar.gz && ./kubectl-seedbed --version")?;
     ensure!(cli.contains(&format!("{VERSION} (commit ")), "{cli}");
+
+    installs(folder)?;
 
     let listed = shell(folder, "jq --raw-output '.components[].purl' *.cdx.json")?;
     for wanted in ["cargo/kube@", "cargo/aws-lc-sys@", "generic/rust@"] {
