@@ -1307,7 +1307,7 @@ spec:
                               maxLength: 64
                               pattern: ^[0-9a-f]{64}$
                               type: string
-                            description: "SHA-256 of the file by architecture, such as `amd64`. Default: those of the official release, which also fit a mirror."
+                            description: "SHA-256 of the file by architecture, such as `amd64`. Default: those of the official release, which also fit a mirror. If\nSeedbed does not know the release, machines read its makers' checksum file, beside the download."
                             maxProperties: 8
                             type: object
                             x-kubernetes-validations:
@@ -1322,7 +1322,7 @@ spec:
                             - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
                               rule: self.matches('^https://[!-~]+$')
                           version:
-                            description: "The release that agents keep installed, such as `2.3.4`. Needs `sha256` unless Seedbed knows it. Default: the program is\ninstalled once, and never changed."
+                            description: "The release that agents keep installed, such as `2.3.4`. Default: the program is installed once, and never changed."
                             maxLength: 32
                             minLength: 1
                             type: string
@@ -1335,7 +1335,7 @@ spec:
                               maxLength: 64
                               pattern: ^[0-9a-f]{64}$
                               type: string
-                            description: "SHA-256 of the file by architecture, such as `amd64`. Default: those of the official release, which also fit a mirror."
+                            description: "SHA-256 of the file by architecture, such as `amd64`. Default: those of the official release, which also fit a mirror. If\nSeedbed does not know the release, machines read its makers' checksum file, beside the download."
                             maxProperties: 8
                             type: object
                             x-kubernetes-validations:
@@ -1350,7 +1350,7 @@ spec:
                             - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
                               rule: self.matches('^https://[!-~]+$')
                           version:
-                            description: "The release that agents keep installed, such as `2.3.4`. Needs `sha256` unless Seedbed knows it. Default: the program is\ninstalled once, and never changed."
+                            description: "The release that agents keep installed, such as `2.3.4`. Default: the program is installed once, and never changed."
                             maxLength: 32
                             minLength: 1
                             type: string
@@ -1363,7 +1363,7 @@ spec:
                               maxLength: 64
                               pattern: ^[0-9a-f]{64}$
                               type: string
-                            description: "SHA-256 of the file by architecture, such as `amd64`. Default: those of the official release, which also fit a mirror."
+                            description: "SHA-256 of the file by architecture, such as `amd64`. Default: those of the official release, which also fit a mirror. If\nSeedbed does not know the release, machines read its makers' checksum file, beside the download."
                             maxProperties: 8
                             type: object
                             x-kubernetes-validations:
@@ -1378,7 +1378,7 @@ spec:
                             - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
                               rule: self.matches('^https://[!-~]+$')
                           version:
-                            description: "The release that agents keep installed, such as `2.3.4`. Needs `sha256` unless Seedbed knows it. Default: the program is\ninstalled once, and never changed."
+                            description: "The release that agents keep installed, such as `2.3.4`. Default: the program is installed once, and never changed."
                             maxLength: 32
                             minLength: 1
                             type: string
@@ -1454,6 +1454,14 @@ spec:
                       x-kubernetes-validations:
                       - message: criSocket must be a socket such as unix:///run/containerd/containerd.sock
                         rule: self.matches('^unix://(/[^/]+)+$')
+                    externalAddress:
+                      description: "IP address at which people reach this machine's API server, if they cannot reach `address`. It goes into the API servers'\ncertificates, and into the machine's context of a kubeconfig. Control planes only."
+                      maxLength: 45
+                      minLength: 1
+                      type: string
+                      x-kubernetes-validations:
+                      - message: address must be an IP address at which others reach the machine, not an unspecified, loopback, multicast or link-local one; write it as 192.168.10.11
+                        rule: isIP(self) && ip.isCanonical(self) && ip(self).isGlobalUnicast()
                     failureDomain:
                       description: Rack, zone or host group; voters are spread over them.
                       maxLength: 63
@@ -1995,8 +2003,8 @@ spec:
                 minLength: 1
                 type: string
                 x-kubernetes-validations:
-                - message: version must be an exact release of v1.34.x, v1.35.x, v1.36.x, v1.37.x such as v1.37.1
-                  rule: self.matches('^v1\\.(34|35|36|37)\\.(0|[1-9][0-9]{0,2})$')
+                - message: version must be an exact release of v1.34.x, v1.35.x, v1.36.x, v1.37.x, v1.38.x such as v1.37.1
+                  rule: self.matches('^v1\\.(34|35|36|37|38)\\.(0|[1-9][0-9]{0,2})$')
             required:
             - machines
             - replicas

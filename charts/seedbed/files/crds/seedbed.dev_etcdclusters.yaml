@@ -562,7 +562,7 @@ spec:
                               maxLength: 64
                               pattern: ^[0-9a-f]{64}$
                               type: string
-                            description: "SHA-256 of the file by architecture, such as `amd64`. Default: those of the official release, which also fit a mirror."
+                            description: "SHA-256 of the file by architecture, such as `amd64`. Default: those of the official release, which also fit a mirror. If\nSeedbed does not know the release, machines read its makers' checksum file, beside the download."
                             maxProperties: 8
                             type: object
                             x-kubernetes-validations:
@@ -577,7 +577,7 @@ spec:
                             - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
                               rule: self.matches('^https://[!-~]+$')
                           version:
-                            description: "The release that agents keep installed, such as `2.3.4`. Needs `sha256` unless Seedbed knows it. Default: the program is\ninstalled once, and never changed."
+                            description: "The release that agents keep installed, such as `2.3.4`. Default: the program is installed once, and never changed."
                             maxLength: 32
                             minLength: 1
                             type: string
@@ -590,7 +590,7 @@ spec:
                               maxLength: 64
                               pattern: ^[0-9a-f]{64}$
                               type: string
-                            description: "SHA-256 of the file by architecture, such as `amd64`. Default: those of the official release, which also fit a mirror."
+                            description: "SHA-256 of the file by architecture, such as `amd64`. Default: those of the official release, which also fit a mirror. If\nSeedbed does not know the release, machines read its makers' checksum file, beside the download."
                             maxProperties: 8
                             type: object
                             x-kubernetes-validations:
@@ -605,7 +605,7 @@ spec:
                             - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
                               rule: self.matches('^https://[!-~]+$')
                           version:
-                            description: "The release that agents keep installed, such as `2.3.4`. Needs `sha256` unless Seedbed knows it. Default: the program is\ninstalled once, and never changed."
+                            description: "The release that agents keep installed, such as `2.3.4`. Default: the program is installed once, and never changed."
                             maxLength: 32
                             minLength: 1
                             type: string
@@ -618,7 +618,7 @@ spec:
                               maxLength: 64
                               pattern: ^[0-9a-f]{64}$
                               type: string
-                            description: "SHA-256 of the file by architecture, such as `amd64`. Default: those of the official release, which also fit a mirror."
+                            description: "SHA-256 of the file by architecture, such as `amd64`. Default: those of the official release, which also fit a mirror. If\nSeedbed does not know the release, machines read its makers' checksum file, beside the download."
                             maxProperties: 8
                             type: object
                             x-kubernetes-validations:
@@ -633,7 +633,7 @@ spec:
                             - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
                               rule: self.matches('^https://[!-~]+$')
                           version:
-                            description: "The release that agents keep installed, such as `2.3.4`. Needs `sha256` unless Seedbed knows it. Default: the program is\ninstalled once, and never changed."
+                            description: "The release that agents keep installed, such as `2.3.4`. Default: the program is installed once, and never changed."
                             maxLength: 32
                             minLength: 1
                             type: string
@@ -709,6 +709,14 @@ spec:
                       x-kubernetes-validations:
                       - message: criSocket must be a socket such as unix:///run/containerd/containerd.sock
                         rule: self.matches('^unix://(/[^/]+)+$')
+                    externalAddress:
+                      description: "IP address at which people reach this machine's API server, if they cannot reach `address`. It goes into the API servers'\ncertificates, and into the machine's context of a kubeconfig. Control planes only."
+                      maxLength: 45
+                      minLength: 1
+                      type: string
+                      x-kubernetes-validations:
+                      - message: address must be an IP address at which others reach the machine, not an unspecified, loopback, multicast or link-local one; write it as 192.168.10.11
+                        rule: isIP(self) && ip.isCanonical(self) && ip(self).isGlobalUnicast()
                     failureDomain:
                       description: Rack, zone or host group; voters are spread over them.
                       maxLength: 63

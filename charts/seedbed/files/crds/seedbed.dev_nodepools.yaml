@@ -355,7 +355,7 @@ spec:
                               maxLength: 64
                               pattern: ^[0-9a-f]{64}$
                               type: string
-                            description: "SHA-256 of the file by architecture, such as `amd64`. Default: those of the official release, which also fit a mirror."
+                            description: "SHA-256 of the file by architecture, such as `amd64`. Default: those of the official release, which also fit a mirror. If\nSeedbed does not know the release, machines read its makers' checksum file, beside the download."
                             maxProperties: 8
                             type: object
                             x-kubernetes-validations:
@@ -370,7 +370,7 @@ spec:
                             - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
                               rule: self.matches('^https://[!-~]+$')
                           version:
-                            description: "The release that agents keep installed, such as `2.3.4`. Needs `sha256` unless Seedbed knows it. Default: the program is\ninstalled once, and never changed."
+                            description: "The release that agents keep installed, such as `2.3.4`. Default: the program is installed once, and never changed."
                             maxLength: 32
                             minLength: 1
                             type: string
@@ -383,7 +383,7 @@ spec:
                               maxLength: 64
                               pattern: ^[0-9a-f]{64}$
                               type: string
-                            description: "SHA-256 of the file by architecture, such as `amd64`. Default: those of the official release, which also fit a mirror."
+                            description: "SHA-256 of the file by architecture, such as `amd64`. Default: those of the official release, which also fit a mirror. If\nSeedbed does not know the release, machines read its makers' checksum file, beside the download."
                             maxProperties: 8
                             type: object
                             x-kubernetes-validations:
@@ -398,7 +398,7 @@ spec:
                             - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
                               rule: self.matches('^https://[!-~]+$')
                           version:
-                            description: "The release that agents keep installed, such as `2.3.4`. Needs `sha256` unless Seedbed knows it. Default: the program is\ninstalled once, and never changed."
+                            description: "The release that agents keep installed, such as `2.3.4`. Default: the program is installed once, and never changed."
                             maxLength: 32
                             minLength: 1
                             type: string
@@ -411,7 +411,7 @@ spec:
                               maxLength: 64
                               pattern: ^[0-9a-f]{64}$
                               type: string
-                            description: "SHA-256 of the file by architecture, such as `amd64`. Default: those of the official release, which also fit a mirror."
+                            description: "SHA-256 of the file by architecture, such as `amd64`. Default: those of the official release, which also fit a mirror. If\nSeedbed does not know the release, machines read its makers' checksum file, beside the download."
                             maxProperties: 8
                             type: object
                             x-kubernetes-validations:
@@ -426,7 +426,7 @@ spec:
                             - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
                               rule: self.matches('^https://[!-~]+$')
                           version:
-                            description: "The release that agents keep installed, such as `2.3.4`. Needs `sha256` unless Seedbed knows it. Default: the program is\ninstalled once, and never changed."
+                            description: "The release that agents keep installed, such as `2.3.4`. Default: the program is installed once, and never changed."
                             maxLength: 32
                             minLength: 1
                             type: string
@@ -833,8 +833,8 @@ spec:
                 minLength: 1
                 type: string
                 x-kubernetes-validations:
-                - message: version must be an exact release of v1.34.x, v1.35.x, v1.36.x, v1.37.x such as v1.37.1
-                  rule: self.matches('^v1\\.(34|35|36|37)\\.(0|[1-9][0-9]{0,2})$')
+                - message: version must be an exact release of v1.34.x, v1.35.x, v1.36.x, v1.37.x, v1.38.x such as v1.37.1
+                  rule: self.matches('^v1\\.(34|35|36|37|38)\\.(0|[1-9][0-9]{0,2})$')
             required:
             - controlPlaneRef
             type: object
