@@ -45,3 +45,14 @@ image nautilus --config.entrypoint /agnhost --config.cmd test-webserver
 image nginx --config.cmd={nginx,-g,'daemon off;'}
 image nonewprivs --config.cmd nnp
 image sample-apiserver --config.entrypoint /sample-apiserver
+
+# Tests expect the very words of busybox's /bin/sh, its /bin/sysctl, and the name of the kitten's distribution.
+mkdir -p busybox/usr/bin kitten/usr/lib
+ln -s busybox busybox/usr/bin/sh
+ln -s busybox busybox/usr/bin/sysctl
+echo 'NAME="Stand-in for Alpine Linux"' >kitten/usr/lib/os-release
+for name in busybox kitten; do
+    grep "/$name:" references | while read -r reference; do
+        umoci insert --image "oci:$reference" "$name" /
+    done
+done

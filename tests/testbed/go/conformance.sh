@@ -10,7 +10,8 @@ cd "$1"
 cp "$here"/kubernetes/go.{mod,sum} .
 version=$(awk '$1 == "k8s.io/kubernetes" {print $2}' go.mod)
 go mod edit -require "k8s.io/sample-apiserver@${version/v1/v0}"
-flags=(-mod=mod -ldflags "-s -w -X k8s.io/component-base/version.gitVersion=$version")
+set="-X k8s.io/component-base/version.git"
+flags=(-mod=mod -ldflags "-s -w ${set}Version=$version ${set}Major=1 ${set}Minor=$(cut -d. -f2 <<<"$version")")
 "$here/go.sh" test "${flags[@]}" -vet=off -c k8s.io/kubernetes/test/e2e
 "$here/go.sh" build "${flags[@]}" -o . github.com/onsi/ginkgo/v2/ginkgo k8s.io/sample-apiserver \
     k8s.io/kubernetes/test/images/{agnhost,nonewprivs}

@@ -33,6 +33,8 @@ pub fn install(state: &StateDir, servers: &Servers) -> Result<Registry> {
         registry.push("oci", &images.join("oci"), reference)?;
     }
     for server in &servers.servers {
+        // For hostPorts. Unlike the CNI plugins that Seedbed installs, Debian's cannot use nft.
+        Servers::install_packages(server, "iptables")?;
         let hosts = server.file("/etc/hosts");
         let others = fs::read_to_string(&hosts)?.replace(" registry.k8s.io", "");
         fs::write(hosts, format!("{others}{LAPTOP} registry.k8s.io\n"))?;
