@@ -73,7 +73,10 @@ fn each_release_differs_as_its_kubeadm_does() {
             std::fs::create_dir_all(path.parent().unwrap()).unwrap();
             std::fs::write(&path, captured.text()).unwrap();
         }
-        let theirs = Captured::read(&std::fs::read_to_string(&path).unwrap());
+        let mut theirs = Captured::read(&std::fs::read_to_string(&path).unwrap());
+        theirs
+            .differences
+            .retain(|(_, line)| !drops_key_encipherment(line));
         let ours = Captured::of(&ours_of_newest, &ours(&version));
         let new: Vec<&String> = ours.samples.difference(&theirs.samples).collect();
         if !new.is_empty() {
@@ -98,6 +101,15 @@ fn each_release_differs_as_its_kubeadm_does() {
         assert!(theirs.samples.len() >= 40, "{:?}", theirs.samples);
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+/// kubeadm 1.38 no longer gives ECDSA keys this usage, which nothing checks for them. Certificates outlive releases, so Seedbed
+/// issues the same ones for all.
+fn drops_key_encipherment(line: &str) -> bool {
+    let change = line.split_once(".keyUsage.bits: ").map(|(_, it)| it);
+    change
+        .and_then(|change| change.split_once(" -> "))
+        .is_some_and(|(before, after)| before.replace(", Key Encipherment", "") == after)
 }
 
 /// What one release writes for each sample: the files of the first machine and of a worker, and the objects.

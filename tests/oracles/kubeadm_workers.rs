@@ -302,14 +302,14 @@ pub fn ours(
     Ok(named.collect())
 }
 
-/// A pool with this machine, for a control plane with default settings.
+/// A pool with this machine, for a control plane with default settings that is no older than the pool.
 fn pool(
     version: &str,
     machine: Value,
     patches: &[(&str, &str)],
 ) -> Result<domain::NodePool, String> {
-    let control_plane: ControlPlane =
-        minimal::control_plane(json!({"spec": {"profile": "Kubeadm"}}));
+    let spec = json!({"profile": "Kubeadm", "version": version.max(minimal::VERSION)});
+    let control_plane: ControlPlane = minimal::control_plane(json!({"spec": spec}));
     let pool: NodePool = minimal::node_pool(json!({"spec": {
         "version": version,
         "machines": [machine],
