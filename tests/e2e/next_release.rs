@@ -16,15 +16,13 @@ use crate::workloads::{found, is_healthy, members, without_failed_calls};
 #[test]
 fn an_upgrade_fails_no_call() -> Result<()> {
     let (next, version) = (Software::next()?, format!("v{NEXT_RELEASE}"));
+    let kubelet = build::kubelet_of(NEXT_RELEASE)?;
     on_servers(4, "10.0.0.10", |site| {
         for server in &site.servers.servers {
             rootfs::write_images(&next, &server.file("/srv/next.tar"))?;
         }
         found(site)?;
-        let (mirror, kubelet) = (
-            &site.servers.jump,
-            build::of_release("kubelet", NEXT_RELEASE)?,
-        );
+        let mirror = &site.servers.jump;
         fs::copy(kubelet, mirror.file("/srv/mirror/kubelet"))?;
         mirror.shell_output("cd /srv/mirror && sha256sum kubelet >kubelet.sha256")?;
         let edit = json!({"spec": {"version": version}});

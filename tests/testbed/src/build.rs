@@ -14,7 +14,7 @@ mod releases;
 pub use ready_made::{Offer, Source, first_available, prefer_ready_made};
 pub use releases::{
     NEXT_CONTAINERD, NEXT_RELEASE, OLDER_RELEASES, PREVIOUS_RELEASE, containerd_of, kubeadm_of,
-    of_release, programs_of, published,
+    kubelet_of, of_release, programs_of, published,
 };
 
 /// Binaries that are built from a Go module under `tests/testbed/go/`.

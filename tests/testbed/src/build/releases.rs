@@ -46,6 +46,14 @@ pub fn kubeadm_of(version: &str) -> Result<PathBuf> {
     build(&folder, version, "kubeadm-alone", package)
 }
 
+/// The path of the kubelet of any release on its own. [`of_release`] is too large for an agent to download.
+pub fn kubelet_of(version: &str) -> Result<PathBuf> {
+    let folder = folder_of(version)?;
+    let _lock = cache::lock(&folder.join("lock"), &format!("build kubelet {version}"))?;
+    let package = "k8s.io/kubernetes/cmd/kubelet";
+    build(&folder, version, "kubelet-alone", package)
+}
+
 /// A folder with the programs of a later release of etcd, CoreDNS or containerd.
 pub fn programs_of(component: Component, version: &str) -> Result<PathBuf> {
     let folder = cached("later", &[component.name(), version], |folder| {
