@@ -140,29 +140,25 @@ fn goal(round: &ProbeRound<'_>, slots: &[Listed<'_>], history: &mut History) -> 
     history.windows.retain(|name, _| is_there(name));
     let mut goal = round.goal.clone();
     for machine in &mut goal.machines {
-        let has_member = slots
+        let member = slots
             .iter()
-            .any(|listed| listed.machine.as_ref() == Some(&machine.name));
+            .find(|listed| listed.machine.as_ref() == Some(&machine.name));
+        let has_member = member.is_some();
         let before = history.machines.get(&machine.name).copied();
-        let now = match (round.machines.get(&machine.name), before) {
-            (None, before) => before.unwrap_or_default(),
-            (Some(false), _) => MachineHistory {
-                silent: true,
-                came_back: false,
-            },
+        let (silent, came_back) = match (round.machines.get(&machine.name), before) {
+            (None, before) => before.map_or((false, false), |it| (it.silent, it.came_back)),
+            (Some(false), _) => (true, false),
             // In its first round, this process does not know whether the machine was silent before.
-            (Some(true), None) => MachineHistory {
-                silent: false,
-                came_back: true,
-            },
-            (Some(true), Some(before)) => MachineHistory {
-                silent: false,
-                came_back: before.came_back || before.silent,
-            },
+            (Some(true), None) => (false, true),
+            (Some(true), Some(before)) => (false, before.came_back || before.silent),
         };
+        // A learner from before the return does not count as the attempt, because its time may be nearly over.
+        let has_attempt =
+            member.is_some_and(|it| it.started || before.is_none_or(|before| !before.has_member));
         let now = MachineHistory {
-            came_back: now.came_back && !has_member,
-            ..now
+            silent,
+            came_back: came_back && !has_attempt,
+            has_member,
         };
         if before.is_some() || has_member || round.machines.contains_key(&machine.name) {
             history.machines.insert(machine.name.clone(), now);

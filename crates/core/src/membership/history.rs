@@ -71,6 +71,7 @@ pub(super) struct MemberHistory {
 pub(super) struct MachineHistory {
     pub silent: bool,
     pub came_back: bool,
+    pub has_member: bool,
 }
 
 impl History {

@@ -164,6 +164,24 @@ fn a_learner_has_its_time_while_there_is_a_majority() {
     assert_eq!(progress(&scene.round(1_140)), Progress::Stalled);
 }
 
+/// It may come back so late that its learner is removed before etcd has started.
+#[test]
+fn a_machine_that_comes_back_to_a_waiting_learner_gets_one_more_attempt() {
+    let came_back = |facts: Facts| facts.goal.machine(&name(THIRD)).unwrap().came_back;
+    let mut scene = Scene::dark();
+    scene.learner = Some(THIRD);
+    let mut waiting = list_of(&scene);
+    waiting[2].name.clear();
+    waiting[2].client_urls.clear();
+    assert!(!came_back(unstarted(&mut scene, 15, &waiting)));
+    scene.machines.insert(name(THIRD), true);
+    unstarted(&mut scene, 30, &waiting);
+    assert!(came_back(unstarted(&mut scene, 45, &waiting[..2])));
+    // The next learner uses that attempt up.
+    unstarted(&mut scene, 60, &waiting);
+    assert!(!came_back(unstarted(&mut scene, 75, &waiting[..2])));
+}
+
 fn list_of(scene: &Scene) -> Vec<ListedMember> {
     scene.answer(1).members.unwrap()
 }
