@@ -1,6 +1,7 @@
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use jiff::Timestamp;
+use rustix::time::{ClockId, clock_gettime};
 use serde_json::json;
 
 use super::*;
@@ -67,9 +68,11 @@ fn the_most_requests_among_the_most_nodes_are_answered_soon() {
         joined: BTreeMap::from([("n-0", &node)]),
         ..Members::default()
     };
-    let began = Instant::now();
+    // Unlike the time of day, this does not depend on what else the computer does.
+    let cpu_seconds = || clock_gettime(ClockId::ThreadCPUTime).tv_sec;
+    let began = cpu_seconds();
     assert_eq!(decide(&facts, &members).answers.len(), requests);
-    assert!(began.elapsed() < Duration::from_secs(5));
+    assert!(cpu_seconds() - began < 5);
 }
 
 /// Otherwise, whoever has the pool's token could have any number of Nodes, by making them large.
