@@ -84,7 +84,7 @@ spec:
                           minLength: 1
                           type: string
                           x-kubernetes-validations:
-                          - message: version must be a release of the addon, such as v0.29.0
+                          - message: version must be a release of the addon with a leading v, such as v1.2.3
                             rule: self.matches('^v[0-9]{1,9}[.][0-9]{1,9}[.][0-9]{1,9}$')
                       required:
                       - name

@@ -348,7 +348,7 @@ pub fn one_addon_source() -> Rule {
 pub fn addon_version() -> Rule {
     rule(
         "self.matches('^v[0-9]{1,9}[.][0-9]{1,9}[.][0-9]{1,9}$')",
-        "version must be a release of the addon, such as v0.29.0",
+        "version must be a release of the addon with a leading v, such as v1.2.3",
     )
 }
 

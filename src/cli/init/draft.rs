@@ -343,8 +343,8 @@ impl<'a> Cluster<'a> {
         if has_policies && !lacking.is_empty() {
             has_policies = false;
             let text = format!(
-                "warning: NetworkPolicies will have no effect, because the kernel of {lacking} lacks {POLICY_MODULE}; install the \
-                 kernel's extra modules and run init again, or pass --without {policies}"
+                "warning: NetworkPolicies will have no effect: addon {policies} is left out, because the kernel of {lacking} lacks \
+                 {POLICY_MODULE}; install the kernel's extra modules and run init again"
             );
             note(self.name, &text);
         }
