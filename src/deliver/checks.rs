@@ -300,6 +300,12 @@ impl Machine<'_> {
             );
             self.note(Some(Check::Leftovers), true, text);
         }
+        // Removing its links or programs can cut the machine off. Another Cilium takes them over.
+        let plugin = &self.target.network;
+        if facts.is("cilium") && !plugin.images.iter().any(|it| it.contains("cilium")) {
+            let text = "still has the links and programs of an earlier Cilium, which break any other network plugin; reboot it";
+            self.note(Some(Check::Leftovers), !plugin.has_plugin(), text);
+        }
         if let Some(root) = facts
             .one("containerd-root")
             .filter(|_| needs.configures_containerd)

@@ -45,6 +45,7 @@ for program in ip curl wget tar gzip ctr runc; do ! has $program || fact program
 [ ! -d /opt/cni/bin ] || (cd /opt/cni/bin && ls bridge host-local loopback portmap >/dev/null && fact program cni_plugins)
 sed -n "s/^root *= *[\"']\([^\"']*\).*/\1/p" /etc/containerd/config.toml | grep -vx /var/lib/containerd | each containerd-root
 for file in /etc/cni/net.d/*.conf /etc/cni/net.d/*.conflist /etc/cni/net.d/*.json; do [ ! -e "$file" ] || fact cni "$file"; done
+! ip link show cilium_host >/dev/null || fact cilium yes
 [ ! -d /var/lib/etcd/member ] || fact etcd-data /var/lib/etcd/member
 [ ! -e /var/lib/kubelet/pki/kubelet-client-current.pem ] || fact kubelet-certificate yes
 for unit in k3s k3s-agent rke2-server rke2-agent k0scontroller k0sworker snap.microk8s.daemon-kubelite; do

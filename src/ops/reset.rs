@@ -86,7 +86,10 @@ pub(crate) async fn reset(
         .step("erase the machine", deliver::erase(&session, folders))
         .await;
     erased.map_err(|error| format!("{name}: {error}"))?;
-    context.say(name, "is erased; a reboot clears its packet filter, too");
+    context.say(
+        name,
+        "is erased; a reboot clears its packet filter and what its network plugin has left, too",
+    );
     if let Some(seed) = seed.as_ref().filter(|_| returns) {
         if gives_up {
             seed.announce(inventory, host, false).await?;

@@ -103,6 +103,7 @@ fn each_fact_fails_its_own_check() {
     assert_eq!(found(&target(), &leased), warnings);
     for (with, check) in [
         ("@kubelet-certificate yes", Check::Leftovers),
+        ("@cilium yes", Check::Leftovers),
         ("@missing-packet-filter yes", Check::Programs),
         ("@confines-curl yes", Check::Programs),
     ] {
