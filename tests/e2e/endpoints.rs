@@ -38,14 +38,17 @@ pub fn with_endpoint(endpoint: &str) -> String {
     )
 }
 
-/// Its Node is Ready, and its kube-proxy learns of a new Service.
+/// Its Node is Ready, and its kube-proxy or Cilium learns of a new Service.
 pub fn worker_reaches_the_api(site: &Site) -> Result<()> {
     let name = format!("new-{:08x}", rand::random::<u32>());
     let address = site.run(&format!(
         "kubectl expose deployment web --name {name} --port 80 -o jsonpath={{.spec.clusterIP}}"
     ))?;
     block_until("the new Service", MACHINES_LIMIT, || {
-        site.servers.servers[3].shell_output(&format!("curl -sm 3 -o /dev/null http://{address}/"))
+        // As a unit, because Cilium only serves processes in the machine's cgroup.
+        site.server(4).shell_output(&format!(
+            "systemd-run -q --wait curl -sm 3 -o /dev/null http://{address}/"
+        ))
     })?;
     let line = format!(
         "kubectl wait node server-4 --for condition=Ready --timeout 0 && kubectl delete service {name}"

@@ -36,6 +36,7 @@ mod addons;
 mod adopted;
 mod aged;
 mod awkward;
+mod cilium;
 mod cluster;
 mod conformance;
 mod converged;

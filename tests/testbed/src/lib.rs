@@ -21,6 +21,7 @@ pub mod application;
 pub mod build;
 pub mod by_kubeadm;
 pub mod cache;
+pub mod cilium;
 pub mod clients;
 pub mod conformance;
 pub mod example;

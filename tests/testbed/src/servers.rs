@@ -64,7 +64,7 @@ impl Servers {
             // They answer, and have no image that is not in the store.
             fs::write(
                 machine.file("/etc/hosts"),
-                "127.0.0.1 localhost\n::1 localhost\n198.18.0.3 registry.k8s.io ghcr.io\n",
+                "127.0.0.1 localhost\n::1 localhost\n198.18.0.3 registry.k8s.io ghcr.io quay.io\n",
             )?;
             anyhow::Ok(machine)
         };

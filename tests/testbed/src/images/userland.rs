@@ -4,7 +4,7 @@
 use std::{
     collections::BTreeSet,
     fs,
-    path::{Path, PathBuf},
+    path::{Component, Path, PathBuf},
     process::Command,
 };
 
@@ -113,15 +113,22 @@ fn resolve(root: &Path, path: &Path) -> Result<PathBuf> {
     anyhow::bail!("{}: too many links", path.display())
 }
 
-/// `/lib/x` is `/usr/lib/x` in a merged-/usr root.
-fn merged(path: &Path) -> PathBuf {
+/// `/lib/x` is `/usr/lib/x` in a merged-/usr root. An archive cannot have `..` in its paths.
+fn merged(given: &Path) -> PathBuf {
+    let mut path = PathBuf::new();
+    for part in given.components() {
+        match part {
+            Component::ParentDir => _ = path.pop(),
+            part => path.push(part),
+        }
+    }
     let first = path
         .components()
         .nth(1)
         .map(|part| part.as_os_str().to_owned());
     match first.as_deref().and_then(|part| part.to_str()) {
-        Some("bin" | "sbin" | "lib" | "lib64") => Path::new("/usr").join(relative(path)),
-        _ => path.to_owned(),
+        Some("bin" | "sbin" | "lib" | "lib64") => Path::new("/usr").join(relative(&path)),
+        _ => path,
     }
 }
 

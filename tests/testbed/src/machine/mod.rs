@@ -137,7 +137,7 @@ impl Machine {
             "--capability=all",
         ]);
         command.args([
-            "--system-call-filter=add_key keyctl bpf",
+            "--system-call-filter=add_key keyctl bpf perf_event_open",
             "--resolv-conf=off",
         ]);
         command.args(["--timezone=off", "--link-journal=no", "--bind=/dev/kmsg"]);
@@ -199,12 +199,14 @@ impl Machine {
         self.network.link_down(&self.name)
     }
 
-    /// Removes what a real machine loses without power, but a network namespace keeps: packet filters and the pods' bridge.
+    /// Removes what a real machine loses without power, but a network namespace keeps: packet filters and the pods' links.
     fn forget_kernel_state(&self) -> Result<()> {
         let inside = |program: &str| netns::command(Some(&self.namespace), program);
         progress::output(inside("nft").args(["flush", "ruleset"]))?;
-        if progress::output(inside("ip").args(["link", "show", "cni0"])).is_ok() {
-            progress::output(inside("ip").args(["link", "delete", "cni0"]))?;
+        for link in ["cni0", "cilium_host", "cilium_vxlan"] {
+            if progress::output(inside("ip").args(["link", "show", link])).is_ok() {
+                progress::output(inside("ip").args(["link", "delete", link]))?;
+            }
         }
         Ok(())
     }

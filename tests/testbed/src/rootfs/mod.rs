@@ -222,7 +222,7 @@ pub fn ignition() -> Result<PathBuf> {
     })
 }
 
-fn base() -> Result<PathBuf> {
+pub(crate) fn base() -> Result<PathBuf> {
     cached("rootfs", &[BUILD_SCRIPT], |folder| {
         let script = folder.with_extension("sh");
         fs::write(&script, BUILD_SCRIPT)?;

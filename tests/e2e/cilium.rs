@@ -1,0 +1,124 @@
+//! The manual's recipe for Cilium without kube-proxy, with a worker and an application.
+
+use std::fs;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::json;
+use testbed::checkout;
+use testbed::wait::block_until;
+
+use crate::endpoints::{PUBLISHED, worker_reaches_the_api};
+use crate::site::{Site, Steps, UP, on_servers};
+use crate::stage::{MACHINES_LIMIT, tell};
+use crate::workloads::{application_works, is_healthy, start_application, without_failed_calls};
+use crate::{cilium, journey};
+
+const STEPS: Steps = steps![
+    cilium::policies,
+    cilium::changed_endpoint,
+    cilium::new_keys,
+    cilium::reset_worker,
+];
+
+#[test]
+fn journey() {
+    journey::run(&[(STEPS, |steps| {
+        on_servers(4, "10.0.0.10", |site| {
+            found(site)?;
+            steps.run(|step| step(site).and_then(|()| is_healthy(site)))
+        })
+    })]);
+}
+
+fn found(site: &Site) -> Result<()> {
+    testbed::cilium::install(&site.servers)?;
+    let manual = fs::read_to_string(checkout().join("docs/networking.md"))?;
+    let mut blocks = manual
+        .split("```sh\n")
+        .filter_map(|it| it.split_once("```"));
+    let (recipe, _) = blocks
+        .find(|(commands, _)| commands.starts_with("helm template cilium"))
+        .context("the manual has no recipe")?;
+    let recipe = recipe
+        .replace(
+            "cilium --repo https://helm.cilium.io",
+            "./cilium -f testbed.yaml",
+        )
+        .replace("--cni", "--worker ubuntu@10.0.0.14 --cni");
+    site.run(&format!("set -e; {recipe} fit-to-testbed cluster.yaml"))?;
+    // In place of the testbed's setting for kube-proxy.
+    site.run("sed -i 's/^    config: {conntrack.*/    disabled: true/' cluster.yaml")?;
+    tell("cilium", &site.run(UP)?);
+    site.refuses(
+        "kubectl -n kube-system get daemonset kube-proxy",
+        &["NotFound"],
+    )?;
+    start_application(site)
+}
+
+/// Cilium enforces them, and `status` does not claim that nothing does.
+fn policies(site: &Site) -> Result<()> {
+    let spec = json!({"podSelector": {"matchLabels": {"app": "web"}}});
+    let policy = json!({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "deny"}, "spec": spec});
+    site.run(&format!("kubectl create -f - <<<'{policy}'"))?;
+    block_until("a dropped call", MACHINES_LIMIT, || {
+        site.refuses(
+            "kubectl exec deployment/client -- curl -sS -m 5 http://web/passwd",
+            &["(28) Connection timed out"],
+        )
+    })?;
+    let findings = site.json("seedbed status prod -o json")?["findings"].to_string();
+    ensure!(!findings.contains("PoliciesNotEnforced"), "{findings}");
+    site.run("kubectl delete networkpolicy deny").map(drop)
+}
+
+/// The virtual IP stays until Cilium has the forwarders' address.
+fn changed_endpoint(site: &Site) -> Result<()> {
+    without_failed_calls(site, || {
+        site.run("sed -i 's/^    host: .*/    host: 10.0.0.12/; s/^    virtualIP:/    nodeLocal:/' cluster.yaml")?;
+        tell("cilium", &site.run(UP)?);
+        block_until("the status to name Cilium", MACHINES_LIMIT, || {
+            site.run("seedbed status prod | grep 'DaemonSet kube-system/cilium'")
+        })?;
+        site.holder()?;
+
+        site.run(r#"sed -i 's/value: "10.0.0.10"/value: "127.0.0.1"/; s/value: "6443"/value: "7445"/' cluster.yaml"#)?;
+        tell("cilium", &site.run(UP)?);
+        site.awaits(PUBLISHED, "10.0.0.12 true")?;
+        block_until("the virtual IP to end", MACHINES_LIMIT, || {
+            site.fails("ping -c 1 -W 1 10.0.0.10")
+        })?;
+        worker_reaches_the_api(site)
+    })
+}
+
+/// Nobody restarts Cilium.
+fn new_keys(site: &Site) -> Result<()> {
+    without_failed_calls(site, || {
+        let rotate = "seedbed rotate -f cluster.yaml --key ClusterCA --key ServiceAccount --yes";
+        tell("cilium", &site.run(rotate)?);
+        worker_reaches_the_api(site)
+    })?;
+    site.run("kubectl delete pods -l app=client")?;
+    application_works(site)
+}
+
+/// It joins this cluster again as it is, and needs a reboot for one with Flannel.
+fn reset_worker(site: &Site) -> Result<()> {
+    let reset = "seedbed reset prod-workers server-4 --return --yes";
+    site.run(&format!("{reset} && {UP}"))?;
+    worker_reaches_the_api(site)?;
+    is_healthy(site)?;
+
+    site.run(reset)?;
+    site.run(
+        "seedbed init ubuntu@10.0.0.14 --name other >other.yaml && fit-to-testbed other.yaml",
+    )?;
+    let check = "seedbed up -f other.yaml --check";
+    site.refuses(check, &["Cilium", "reboot"])?;
+    let worker = site.server(4);
+    worker.power_off()?;
+    worker.boot()?;
+    worker.wait_booted(MACHINES_LIMIT)?;
+    site.run(&format!("{check} && {UP}")).map(drop)
+}
