@@ -24,8 +24,11 @@ const REQUESTS: usize = 5000;
 
 pub fn measure(report: &mut Report) -> Result<()> {
     let by_kubeadm = on_servers(3, |_, servers| by_kubeadm(&servers.servers))?;
+    let (_, bare) = on_servers(3, |_, servers| {
+        by_seedbed(servers, "--without metrics-server")
+    })?;
     on_servers(3, |state, servers| {
-        let (serving, done) = by_seedbed(servers)?;
+        let (serving, done) = by_seedbed(servers, "")?;
         let ratio = by_kubeadm.as_secs_f64() / serving.as_secs_f64();
         report.goal(
             "servers to three ready API servers: kubeadm's time divided by that of seedbed up",
@@ -38,6 +41,13 @@ pub fn measure(report: &mut Report) -> Result<()> {
             ratio >= 3.0,
         );
         report.figure("the same, until seedbed up ends", seconds(done));
+        let more = done.saturating_sub(bare);
+        report.goal(
+            "what metrics-server adds to that",
+            "≤ 10 s",
+            format!("{} ({} without it)", seconds(more), seconds(bare)),
+            more.as_secs() < 10,
+        );
         virtual_ip(state, servers, report)
     })
 }
@@ -103,9 +113,9 @@ fn by_kubeadm(servers: &[Machine]) -> Result<Duration> {
 }
 
 /// The time until three API servers are ready, and until the command ends.
-fn by_seedbed(servers: &Servers) -> Result<(Duration, Duration)> {
+fn by_seedbed(servers: &Servers, flags: &str) -> Result<(Duration, Duration)> {
     let laptop = &servers.laptop;
-    init(servers, "")?;
+    init(servers, flags)?;
     let began = Instant::now();
     std::thread::scope(|scope| {
         let up = scope.spawn(|| laptop.shell_output("cd && seedbed up -f cluster.yaml"));
