@@ -39,7 +39,7 @@ spec:
   # With agents, certificates are renewed, and new settings and releases reach machines that run, one after another.
   agent:
     enabled: true
-    image: registry.example.net/seedbed:0.2.0    # the operator's
+    image: registry.example.net/seedbed:0.3.0    # the operator's
   rollout:
     strategy: InPlace
     onDrainTimeout: Wait    # a PodDisruptionBudget is final
@@ -78,7 +78,7 @@ spec:
   - {name: w-2.production.example.net, address: 10.20.0.22, failureDomain: rack-b}
   agent:
     enabled: true
-    image: registry.example.net/seedbed:0.2.0
+    image: registry.example.net/seedbed:0.3.0
   rollout:
     strategy: InPlace
     onDrainTimeout: Wait

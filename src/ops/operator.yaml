@@ -8,9 +8,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.2.0
+    helm.sh/chart: seedbed-0.3.0
 spec:
   maxUnavailable: 1
   # By default, no pod can be evicted while none is ready, so that Nodes cannot be drained.
@@ -30,9 +30,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.2.0
+    helm.sh/chart: seedbed-0.3.0
 # Only the operator's own pods get a token.
 automountServiceAccountToken: false
 
@@ -46,9 +46,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.2.0
+    helm.sh/chart: seedbed-0.3.0
 rules:
   - apiGroups: [seedbed.dev]
     resources: [controlplanes]
@@ -102,9 +102,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.2.0
+    helm.sh/chart: seedbed-0.3.0
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -119,9 +119,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.2.0
+    helm.sh/chart: seedbed-0.3.0
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -137,9 +137,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.2.0
+    helm.sh/chart: seedbed-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -158,9 +158,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.2.0
+    helm.sh/chart: seedbed-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -179,9 +179,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.2.0
+    helm.sh/chart: seedbed-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -199,9 +199,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.2.0
+    helm.sh/chart: seedbed-0.3.0
 spec:
   replicas: 2
   # A further pod may find no Node whose port is free.
@@ -217,9 +217,9 @@ spec:
       labels:
         app.kubernetes.io/name: seedbed
         app.kubernetes.io/instance: seedbed
-        app.kubernetes.io/version: "0.2.0"
+        app.kubernetes.io/version: "0.3.0"
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: seedbed-0.2.0
+        helm.sh/chart: seedbed-0.3.0
       annotations:
         seedbed.dev/stays-on-drain: "true"
     spec:
@@ -316,9 +316,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.2.0
+    helm.sh/chart: seedbed-0.3.0
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -343,9 +343,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.2.0
+    helm.sh/chart: seedbed-0.3.0
 spec:
   failurePolicy: Fail
   paramKind:
@@ -379,9 +379,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.2.0
+    helm.sh/chart: seedbed-0.3.0
 spec:
   failurePolicy: Fail
   paramKind:
@@ -415,9 +415,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.2.0
+    helm.sh/chart: seedbed-0.3.0
 spec:
   failurePolicy: Fail
   paramKind:
@@ -451,9 +451,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.2.0
+    helm.sh/chart: seedbed-0.3.0
 spec:
   policyName: objects.seedbed.seedbed-system.seedbed.dev
   validationActions: [Deny]
@@ -472,9 +472,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.2.0
+    helm.sh/chart: seedbed-0.3.0
 spec:
   policyName: controlplanes.seedbed.seedbed-system.seedbed.dev
   validationActions: [Deny]
@@ -495,9 +495,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.2.0
+    helm.sh/chart: seedbed-0.3.0
 spec:
   policyName: etcdclusters.seedbed.seedbed-system.seedbed.dev
   validationActions: [Deny]
@@ -518,9 +518,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.2.0
+    helm.sh/chart: seedbed-0.3.0
 spec:
   policyName: nodepools.seedbed.seedbed-system.seedbed.dev
   validationActions: [Deny]
