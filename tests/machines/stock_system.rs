@@ -1,7 +1,8 @@
 //! The README's commands on a stock Debian 13: `make build` in its root, then `init` and `up` for a virtual machine.
 //! `SEEDBED_PROGRAM` names a binary to take instead of building one.
 
-use std::fs;
+mod other_systems;
+
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -11,7 +12,7 @@ use serde_json::{Value, json};
 use testbed::build::NEXT_CONTAINERD;
 use testbed::images::content::TOOLS_IMAGE;
 use testbed::rootfs::addons::NETWORK_POLICIES;
-use testbed::rootfs::stock;
+use testbed::rootfs::stock::{self, System};
 use testbed::vm::{SERVER, Vm};
 use testbed::wait::block_until;
 use testbed::{Component, StateDir, progress};
@@ -46,22 +47,31 @@ const LEASE: &str = "[{name: leader-elect-lease-duration, value: 90s}, \
 const POLICIES: &str = "network-policies, version: ";
 
 #[test]
-fn a_cluster_comes_up_and_survives_a_power_cut() -> Result<()> {
-    let program = match std::env::var_os("SEEDBED_PROGRAM") {
-        Some(built) => built.into(),
-        None => builds_a_static_program()?,
-    };
-    let state = StateDir::for_test("vm")?;
-    let mut vm = Vm::create(&state, &program)?;
-    vm.boot()?;
-    let done = comes_up(&state, &vm).and_then(|()| {
-        enforces_policies(&vm)?;
-        upgrades_containerd(&vm)?;
+fn a_cluster_comes_up_and_survives_a_power_cut() {
+    on_vm(System::Plain, |vm| {
+        vm.on_server(
+            "set -ex; test -e /sys/fs/cgroup/cgroup.controllers; grep -q vdb /proc/swaps; aa-enabled
+             for absent in /usr/sbin/iptables /sys/module/nf_conntrack /var/lib/containerd; do test ! -e $absent; done",
+        )?;
+        init(vm, "")?;
+        comes_up(vm, "")?;
+        enforces_policies(vm)?;
+        upgrades_containerd(vm)?;
         vm.cut_power()?;
         vm.boot()?;
-        serves(&vm)?;
-        keeps_the_stranger_out(&vm)
+        serves(vm)?;
+        keeps_the_stranger_out(vm)
     });
+}
+
+fn on_vm(system: System, test: impl FnOnce(&mut Vm) -> Result<()>) {
+    let program = match std::env::var_os("SEEDBED_PROGRAM") {
+        Some(built) => built.into(),
+        None => builds_a_static_program().unwrap(),
+    };
+    let state = StateDir::for_test("vm").unwrap();
+    let mut vm = Vm::create(&state, system, &program).unwrap();
+    let done = vm.boot().and_then(|()| test(&mut vm));
     if let Err(error) = done {
         let pods = run(&vm, "kubectl get pods -A -o wide --request-timeout=30s");
         let journal = vm.on_server("journalctl -u kubelet -n 40");
@@ -71,7 +81,6 @@ fn a_cluster_comes_up_and_survives_a_power_cut() -> Result<()> {
             [pods, journal].map(|it| it.unwrap_or_default()).concat()
         );
     }
-    Ok(())
 }
 
 fn builds_a_static_program() -> Result<std::path::PathBuf> {
@@ -89,15 +98,14 @@ fn builds_a_static_program() -> Result<std::path::PathBuf> {
     Ok(program)
 }
 
-fn comes_up(state: &StateDir, vm: &Vm) -> Result<()> {
-    vm.on_server(
-        "set -ex; test -e /sys/fs/cgroup/cgroup.controllers; grep -q vdb /proc/swaps; aa-enabled
-         for absent in /usr/sbin/iptables /sys/module/nf_conntrack /var/lib/containerd; do test ! -e $absent; done",
-    )?;
+/// Writes `cluster.yaml`. `flags` may end with a redirection.
+fn init(vm: &Vm, flags: &str) -> Result<()> {
     let version = Component::Kubernetes.version()?;
     let manifest = run(
         vm,
-        &format!("seedbed init {SERVER} --kubernetes-version v{version} --without metrics-server"),
+        &format!(
+            "seedbed init {SERVER} --kubernetes-version v{version} --without metrics-server {flags}"
+        ),
     )?;
     let fitted = |line: &str| match line.split_once(": {version: ") {
         Some((field, version)) => {
@@ -111,14 +119,14 @@ fn comes_up(state: &StateDir, vm: &Vm) -> Result<()> {
         }
         None => format!("{line}\n"),
     };
-    fs::write(
-        state.join("laptop/cluster.yaml"),
-        manifest.lines().map(fitted).collect::<String>(),
-    )?;
-    ensure!(
-        vm.laptop("seedbed up -f cluster.yaml").status()?.success(),
-        "up has failed"
-    );
+    let mut write = vm.laptop(r#"echo "$0" >cluster.yaml"#);
+    progress::output(write.arg(manifest.lines().map(fitted).collect::<String>())).map(drop)
+}
+
+/// Runs `up`, and starts three pods and a Service.
+fn comes_up(vm: &Vm, flags: &str) -> Result<()> {
+    let mut up = vm.laptop(&format!("seedbed up -f cluster.yaml {flags}"));
+    ensure!(up.status()?.success(), "up has failed");
     run(
         vm,
         "kubectl -n kube-system get deployment coredns -o jsonpath={.status.readyReplicas} | grep -q .",

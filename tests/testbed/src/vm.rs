@@ -20,13 +20,15 @@ use super::mirror::Mirror;
 use super::process::{Process, Spawn};
 use super::registry::Registry;
 use super::rootfs::addons::{FLANNEL, NETWORK_POLICIES};
-use super::rootfs::{self, Software, stock};
+use super::rootfs::stock::{self, System};
+use super::rootfs::{self, Software};
 use super::state::StateDir;
 use super::wait::block_until;
 use super::{netns, packages, progress};
 
 /// As in `build-stock.sh`.
 pub const SERVER: &str = "admin@198.18.7.11";
+const ROOT: &str = "root@198.18.7.11";
 const REGISTRY: Ipv4Addr = Ipv4Addr::new(198, 18, 7, 1);
 const DOWNLOADS: Ipv4Addr = Ipv4Addr::new(198, 18, 7, 2);
 
@@ -43,6 +45,7 @@ const FEWER_SWITCHES: &str = "set -e; cd /sys/kernel/debug/sched
 
 pub struct Vm {
     state: StateDir,
+    system: System,
     namespace: String,
     qemu: Option<Process>,
     /// `spec.machineConfig.installation` for the programs that can be had here, and `next` for a later containerd.
@@ -53,9 +56,9 @@ pub struct Vm {
 
 impl Vm {
     /// Makes its disks and its network. `seedbed` is the program of the laptop.
-    pub fn create(state: &StateDir, seedbed: &Path) -> Result<Self> {
+    pub fn create(state: &StateDir, system: System, seedbed: &Path) -> Result<Self> {
         packages::ensure(&packages::VM)?;
-        let (root, software) = (stock::server()?, Software::built()?);
+        let (root, software) = (stock::server(system)?, Software::built()?);
         let namespace = format!("{}-vm", state.name());
         state.undo_later(&["ip", "netns", "delete", &namespace])?;
         progress::output(Command::new("ip").args(["netns", "add", &namespace]))?;
@@ -85,6 +88,7 @@ impl Vm {
             _downloads: downloads,
             installation,
             state: state.clone(),
+            system,
             namespace,
             qemu: None,
         })
@@ -101,7 +105,10 @@ impl Vm {
                 "tap,ifname=tap0,script=no,downscript=no,model=virtio-net-pci",
             ])
             .args("-kernel vmlinuz -initrd initrd.img -append".split(' '))
-            .arg(KERNEL_ARGUMENTS);
+            .arg(match self.system {
+                System::Selinux => format!("{KERNEL_ARGUMENTS} security=selinux"),
+                System::Plain | System::Netplan => KERNEL_ARGUMENTS.to_owned(),
+            });
         for disk in ["disk", "swap"] {
             qemu.args([
                 "-drive",
@@ -119,6 +126,14 @@ impl Vm {
         })?;
         self.qemu = Some(qemu);
         Ok(())
+    }
+
+    pub fn reboot(&self) -> Result<()> {
+        self.on_server("touch /run/before && systemd-run -q --on-active=1 systemctl reboot")?;
+        block_until("the reboot", BOOT_LIMIT, || {
+            self.on_server(&format!("[ ! -e /run/before ] || exit; {FEWER_SWITCHES}"))
+        })
+        .map(drop)
     }
 
     /// What its kernel has not flushed is lost.
@@ -139,7 +154,7 @@ impl Vm {
 
     /// Runs a script as root.
     pub fn on_server(&self, script: &str) -> Result<String> {
-        let mut ssh = self.laptop(&format!(r#"ssh {SERVER} sudo sh <<<"$0""#));
+        let mut ssh = self.laptop(&format!(r#"ssh {ROOT} sh <<<"$0""#));
         progress::output(ssh.arg(script))
     }
 }

@@ -42,9 +42,23 @@ pub fn plain() -> Result<PathBuf> {
     })
 }
 
-/// With a kernel, SSH, an account and a network.
-pub fn server() -> Result<PathBuf> {
-    with("server")
+/// What a server has beside a kernel, SSH and an account.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum System {
+    /// ifupdown, AppArmor, and a sudo that does not ask.
+    Plain,
+    /// netplan, systemd-resolved, AppArmor, and a sudo-rs that asks for the password `testbed`.
+    Netplan,
+    /// NetworkManager, firewalld, and SELinux with Debian's policy enforced.
+    Selinux,
+}
+
+pub fn server(system: System) -> Result<PathBuf> {
+    with(match system {
+        System::Plain => "server",
+        System::Netplan => "netplan",
+        System::Selinux => "selinux",
+    })
 }
 
 /// A command that runs Debian 13's QEMU in `folder`. Debian 12's takes twice as long to start a program.
