@@ -1,6 +1,7 @@
-//! Clusters that an earlier Seedbed or kubeadm has made, with the previous minor release of Kubernetes.
+//! Clusters that an earlier Seedbed or kubeadm has made, mostly with the previous minor release of Kubernetes.
 
 mod endpoint;
+mod last_release;
 mod upgrade;
 
 use std::fs;
@@ -8,6 +9,7 @@ use std::process::Command;
 
 use anyhow::Result;
 use testbed::build::{self, PREVIOUS_RELEASE};
+use testbed::rootfs::addons::OLD_FLANNEL;
 use testbed::rootfs::{self, Software};
 use testbed::{checkout, progress};
 
@@ -24,6 +26,7 @@ const OF_AN_EARLIER_SEEDBED: Steps = steps![
     // The steps above need the virtual IP, which this one removes.
     endpoint::node_local_endpoint,
 ];
+const OF_THE_LAST_RELEASE: Steps = steps![last_release::new_seedbed];
 const OF_KUBEADM: Steps = steps![adopted::upgrade_after_adoption];
 
 #[test]
@@ -39,6 +42,9 @@ fn journey() {
                 steps.run(|step| step(site).and_then(|()| is_healthy(site)))
             })
         }),
+        (OF_THE_LAST_RELEASE, |steps| {
+            on_servers(4, "10.0.0.10", |site| steps.run(|step| step(site)))
+        }),
         (OF_KUBEADM, |steps| {
             adopted::on_cluster(3, &format!("v{PREVIOUS_RELEASE}"), |site| {
                 steps.run(|step| step(site))
@@ -47,17 +53,23 @@ fn journey() {
     ]);
 }
 
+/// Gives the laptop the build of a format as `./earlier`, and the servers the Flannel that it names.
+fn bring_earlier(site: &Site, format: &str) -> Result<()> {
+    let mut build = Command::new(checkout().join("tests/formats/build.sh"));
+    let earlier = format!("{}/seedbed", progress::output(build.arg(format))?.trim());
+    fs::copy(earlier, site.servers.laptop.file("/root/earlier"))?;
+    let mut servers = site.servers.servers.iter();
+    servers.try_for_each(|server| OLD_FLANNEL.write(&server.file("/srv/flannel.tar")))
+}
+
 /// With the build of format 3, which cannot change an endpoint.
 fn found_on_one_server(site: &Site) -> Result<()> {
-    let mut build = Command::new(checkout().join("tests/formats/build.sh"));
-    let earlier = format!("{}/seedbed", progress::output(build.arg("3"))?.trim());
-    fs::copy(earlier, site.servers.laptop.file("/root/earlier"))?;
+    bring_earlier(site, "3")?;
     let images = site.state.join("older.tar");
     rootfs::write_images(&Software::of_release(PREVIOUS_RELEASE)?, &images)?;
     let kubelet = build::of_release("kubelet", PREVIOUS_RELEASE)?;
     for server in &site.servers.servers {
         fs::copy(&images, server.file("/srv/older.tar"))?;
-        rootfs::addons::OLD_FLANNEL.write(&server.file("/srv/flannel.tar"))?;
         fs::copy(&kubelet, server.file("/usr/bin/kubelet"))?;
     }
     site.run(&format!(

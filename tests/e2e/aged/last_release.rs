@@ -1,0 +1,48 @@
+//! The README's cluster, as 0.2.0 has made it, is upgraded as the manual says.
+
+use anyhow::{Result, ensure};
+use testbed::wait::block_until;
+
+use crate::site::{PLANS, Site, UP};
+use crate::stage::{MACHINES_LIMIT, tell};
+use crate::workloads::{
+    init_with_a_worker, is_healthy, members, start_application, without_failed_calls,
+};
+
+/// Keys, Nodes, and the containers of the control plane and the application.
+const KEPT: &str = "set -eo pipefail
+    kubectl -n clusters get secrets prod-{ca,etcd,proxy,agent,sa,encryption} prod-server-{1,2,3}-certs -o jsonpath={..data} | sha256sum
+    kubectl get nodes -o jsonpath={..metadata.uid}
+    kubectl get pods -o jsonpath={..containerID}
+    kubectl -n kube-system get pods -l 'component in (etcd, kube-apiserver)' -o jsonpath={..containerID}";
+
+pub fn new_seedbed(site: &Site) -> Result<()> {
+    super::bring_earlier(site, "4")?;
+    let init = init_with_a_worker()?.replacen("seedbed", "./earlier", 1);
+    site.run(&format!("{init} && ./earlier up -f cluster.yaml"))?;
+    start_application(site)?;
+    site.run("./earlier backup now --output before")?;
+
+    let kept = || anyhow::Ok([members(site)?, site.run(KEPT)?]);
+    let before = kept()?;
+    // No clients of the API: the virtual IP moves with the new build, which resets their connections once.
+    without_failed_calls(site, || {
+        tell("aged", &site.run(UP)?);
+        block_until("today's agents", 2 * MACHINES_LIMIT, || {
+            let versions = site.run(
+                "kubectl -n clusters get controlplanes.seedbed.dev,nodepools.seedbed.dev -o jsonpath={..agent.version}",
+            )?;
+            ensure!(
+                versions == [env!("CARGO_PKG_VERSION"); 4].join(" "),
+                "{versions}"
+            );
+            site.run(PLANS)
+        })
+    })?;
+    let after = kept()?;
+    ensure!(after == before, "{before:?} is now {after:?}");
+    is_healthy(site)?;
+
+    site.run("seedbed restore -f cluster.yaml --backup before --yes")?;
+    is_healthy(site)
+}
