@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
 # Builds the program of a built-in addon from its Go module, as FOLDER/program.
-# Usage: tests/testbed/go/addon.sh MODULE@VERSION PACKAGE FOLDER
+# Usage: tests/testbed/go/addon.sh FOLDER MODULE@VERSION PACKAGE
 set -euo pipefail
 
-release=$1 package=$2
+release=$2 package=$3
 go=$(realpath "$(dirname "$0")/go.sh")
 # These modules need a newer Go than the testbed's other programs.
 export GOTOOLCHAIN=go1.27.3
-mkdir -p "$3"
-cd "$3"
+mkdir -p "$1"
+cd "$1"
 GOFLAGS="" go mod download "$release"
 cp -r --no-preserve=mode "$(go env GOMODCACHE)/$release" source
 if [[ $release == */flannel@* ]]; then

@@ -10,7 +10,7 @@ use anyhow::Result;
 use super::images::archive::{Image, Layer, write_archive};
 use super::images::{content, userland};
 use super::progress;
-use super::rootfs::{self, cached};
+use super::rootfs::{self, cached, made_by};
 use super::servers::Servers;
 
 /// As in `cilium.sh`.
@@ -52,14 +52,7 @@ const TOOLS: [&str; 12] = [
 
 /// Gives the servers the images. The laptop gets the chart as `/root/cilium`, and values for these servers as `/root/testbed.yaml`.
 pub fn install(site: &Servers) -> Result<()> {
-    let built = cached("cilium", &[include_str!("../go/cilium.sh")], |folder| {
-        let mut build = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/go/cilium.sh"));
-        progress::run(
-            "build Cilium",
-            build.arg(folder),
-            &folder.with_extension("log"),
-        )
-    })?;
+    let built = made_by("go/cilium.sh", &[])?;
     let archive = site.laptop.file("/root/cilium.tar");
     write_images(&built.join("root"), &archive)?;
     for server in &site.servers {

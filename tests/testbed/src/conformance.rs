@@ -2,23 +2,21 @@
 
 use std::fs;
 use std::net::Ipv4Addr;
-use std::path::PathBuf;
-use std::process::Command;
 
 use anyhow::Result;
 
 use super::build::{self, Component};
 use super::registry::Registry;
-use super::rootfs::cached;
+use super::rootfs::made_by;
 use super::servers::Servers;
 use super::state::StateDir;
-use super::{checkout, progress};
 
 const LAPTOP: Ipv4Addr = Ipv4Addr::new(198, 18, 0, 4);
 
 /// Gives the laptop `ginkgo` and `e2e.test`, and makes it the servers' `registry.k8s.io`. Some tests always pull their image.
 pub fn install(state: &StateDir, servers: &Servers) -> Result<Registry> {
-    let (laptop, programs) = (&servers.laptop, made_by("go/conformance.sh", &[])?);
+    let (laptop, kubernetes) = (&servers.laptop, Component::Kubernetes.version()?);
+    let programs = made_by("go/conformance.sh", &[kubernetes.as_ref()])?;
     for name in ["ginkgo", "e2e.test"] {
         fs::copy(
             programs.join(name),
@@ -27,7 +25,8 @@ pub fn install(state: &StateDir, servers: &Servers) -> Result<Registry> {
     }
     let pair = laptop.file("/srv/mirror.pem");
     let registry = Registry::start(state, laptop.namespace(), LAPTOP, &[pair.clone(), pair])?;
-    let inputs = [programs, build::source("k8s.io/kubernetes")?];
+    let source = build::source("k8s.io/kubernetes")?;
+    let inputs = [programs.as_ref(), source.as_ref()];
     let images = made_by("assets/build-conformance-images.sh", &inputs)?;
     for reference in fs::read_to_string(images.join("references"))?.lines() {
         registry.push("oci", &images.join("oci"), reference)?;
@@ -40,16 +39,4 @@ pub fn install(state: &StateDir, servers: &Servers) -> Result<Registry> {
         fs::write(hosts, format!("{others}{LAPTOP} registry.k8s.io\n"))?;
     }
     Ok(registry)
-}
-
-/// The folder that a script fills, unless it is in the cache.
-fn made_by(script: &str, inputs: &[PathBuf]) -> Result<PathBuf> {
-    let path = checkout().join("tests/testbed").join(script);
-    let (text, version) = (fs::read_to_string(&path)?, Component::Kubernetes.version()?);
-    let key = [&*text, &version, &format!("{inputs:?}")];
-    cached("conformance", &key, |folder| {
-        let mut make = Command::new(&path);
-        make.arg(folder).args(inputs);
-        progress::run(script, &make, &folder.with_extension("log"))
-    })
 }

@@ -24,14 +24,7 @@ impl Flux {
     /// The repository has a copy of `content`, which is not committed yet.
     pub fn start(seed: &Installation, content: &Path) -> Result<Self> {
         packages::ensure(&packages::GIT_SERVER)?;
-        let programs = rootfs::cached("flux", &[include_str!("../go/flux.sh")], |folder| {
-            let mut build = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/go/flux.sh"));
-            progress::run(
-                "build Flux",
-                build.arg(folder),
-                &folder.with_extension("log"),
-            )
-        })?;
+        let programs = rootfs::made_by("go/flux.sh", &[])?;
         seed.kubectl(&[
             "apply",
             "--server-side",

@@ -37,21 +37,22 @@ pub fn of_release(program: &str, version: &str) -> Result<PathBuf> {
 
 /// The path of kubeadm of any Kubernetes release. Builds only kubeadm, and nothing if [`of_release`] has built that release.
 pub fn kubeadm_of(version: &str) -> Result<PathBuf> {
-    let folder = folder_of(version)?;
-    if folder.join("kubernetes").exists() {
+    if folder_of(version)?.join("kubernetes").exists() {
         return of_release("kubeadm", version);
     }
-    let _lock = cache::lock(&folder.join("lock"), &format!("build kubeadm {version}"))?;
-    let package = "k8s.io/kubernetes/cmd/kubeadm";
-    build(&folder, version, "kubeadm-alone", package)
+    alone("kubeadm", version)
 }
 
 /// The path of the kubelet of any release on its own. [`of_release`] is too large for an agent to download.
 pub fn kubelet_of(version: &str) -> Result<PathBuf> {
+    alone("kubelet", version)
+}
+
+fn alone(program: &str, version: &str) -> Result<PathBuf> {
     let folder = folder_of(version)?;
-    let _lock = cache::lock(&folder.join("lock"), &format!("build kubelet {version}"))?;
-    let package = "k8s.io/kubernetes/cmd/kubelet";
-    build(&folder, version, "kubelet-alone", package)
+    let _lock = cache::lock(&folder.join("lock"), &format!("build {program} {version}"))?;
+    let package = format!("k8s.io/kubernetes/cmd/{program}");
+    build(&folder, version, &format!("{program}-alone"), &package)
 }
 
 /// A folder with the programs of a later release of etcd, CoreDNS or containerd.

@@ -2,14 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use anyhow::Result;
 
 use super::super::images::archive::{Image, Layer, write_archive};
 use super::super::images::{content, userland};
-use super::super::progress;
-use super::cached;
+use super::made_by;
 
 #[derive(Clone, Copy)]
 pub struct AddonImage {
@@ -57,17 +55,7 @@ impl AddonImage {
     /// Builds it, unless it is in the cache.
     pub fn program(&self) -> Result<PathBuf> {
         let release = format!("{}@{}", self.module, self.version);
-        let key = [include_str!("../../go/addon.sh"), &release];
-        let folder = cached("addon", &key, |folder| {
-            let mut build = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/go/addon.sh"));
-            build.args([&release, self.package]).arg(folder);
-            progress::run(
-                &format!("build {release}"),
-                &build,
-                &folder.with_extension("log"),
-            )
-        })?;
-        Ok(folder.join("program"))
+        Ok(made_by("go/addon.sh", &[release.as_ref(), self.package.as_ref()])?.join("program"))
     }
 
     /// Writes an archive with the image. As with the official images, only Flannel's has a shell and iptables.

@@ -10,6 +10,7 @@ pub mod stock;
 mod store;
 
 use std::{
+    ffi::OsStr,
     fs,
     os::unix::fs::{PermissionsExt, symlink},
     path::{Path, PathBuf},
@@ -23,7 +24,7 @@ use sha2::{Digest, Sha256};
 pub use self::server::downloads;
 use super::{
     build::{self, Component},
-    cache,
+    cache, checkout,
     images::{archive::hex, content},
     packages, progress, state,
 };
@@ -319,6 +320,19 @@ pub(crate) fn cached(
     build(&partial).with_context(|| format!("making {}", folder.display()))?;
     fs::rename(&partial, &folder)?;
     Ok(folder)
+}
+
+/// The folder that a script of the testbed fills, unless it is in the cache. The script gets the folder, and then `arguments`.
+pub(crate) fn made_by(script: &str, arguments: &[&OsStr]) -> Result<PathBuf> {
+    let path = checkout().join("tests/testbed").join(script);
+    let name = path.file_stem().unwrap_or_default().to_string_lossy();
+    let (text, given) = (fs::read_to_string(&path)?, format!("{arguments:?}"));
+    cached(&name, &[&text, &given], |folder| {
+        let mut make = Command::new(&path);
+        make.arg(folder).args(arguments);
+        let log = folder.with_extension("log");
+        progress::run(&format!("{script} {given}"), &make, &log)
+    })
 }
 
 /// Removes what an interrupted build left, after unmounting what it mounted there.
