@@ -1,13 +1,14 @@
 //! The manual's recipe for Cilium without kube-proxy, with a worker and an application.
 
-use std::fs;
+use std::time::Duration;
+use std::{fs, thread};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use testbed::checkout;
 use testbed::wait::block_until;
 
-use crate::endpoints::{PUBLISHED, worker_reaches_the_api};
+use crate::endpoints::{virtual_ip_ends, worker_reaches_the_api};
 use crate::site::{Site, Steps, UP, on_servers};
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads::{application_works, is_healthy, start_application, without_failed_calls};
@@ -67,6 +68,8 @@ fn policies(site: &Site) -> Result<()> {
             &["(28) Connection timed out"],
         )
     })?;
+    // The finding would come after about a minute.
+    thread::sleep(Duration::from_secs(90));
     let findings = site.json("seedbed status prod -o json")?["findings"].to_string();
     ensure!(!findings.contains("PoliciesNotEnforced"), "{findings}");
     site.run("kubectl delete networkpolicy deny").map(drop)
@@ -84,10 +87,7 @@ fn changed_endpoint(site: &Site) -> Result<()> {
 
         site.run(r#"sed -i 's/value: "10.0.0.10"/value: "127.0.0.1"/; s/value: "6443"/value: "7445"/' cluster.yaml"#)?;
         tell("cilium", &site.run(UP)?);
-        site.awaits(PUBLISHED, "10.0.0.12 true")?;
-        block_until("the virtual IP to end", MACHINES_LIMIT, || {
-            site.fails("ping -c 1 -W 1 10.0.0.10")
-        })?;
+        virtual_ip_ends(site, "10.0.0.12")?;
         worker_reaches_the_api(site)
     })
 }

@@ -38,6 +38,15 @@ pub fn with_endpoint(endpoint: &str) -> String {
     )
 }
 
+/// Waits until the endpoint is `host`, and no server holds the README's virtual IP.
+pub fn virtual_ip_ends(site: &Site, host: &str) -> Result<()> {
+    site.awaits(PUBLISHED, &format!("{host} true"))?;
+    block_until("the virtual IP to end", MACHINES_LIMIT, || {
+        site.fails("ping -c 1 -W 1 10.0.0.10")
+    })
+    .map(drop)
+}
+
 /// Its Node is Ready, and its kube-proxy or Cilium learns of a new Service.
 pub fn worker_reaches_the_api(site: &Site) -> Result<()> {
     let name = format!("new-{:08x}", rand::random::<u32>());

@@ -3,11 +3,12 @@
 use anyhow::Result;
 use serde_json::{Value, json};
 use testbed::clients::{Changes, SOME};
-use testbed::wait::block_until;
 
-use crate::endpoints::{PUBLISHED, add_servers, with_endpoint, worker_reaches_the_api};
+use crate::endpoints::{
+    PUBLISHED, add_servers, virtual_ip_ends, with_endpoint, worker_reaches_the_api,
+};
 use crate::site::{POOL, Site, UP};
-use crate::stage::{MACHINES_LIMIT, tell};
+use crate::stage::tell;
 use crate::workloads::{application_works, without_failed_calls};
 
 /// One `up` upgrades Seedbed, and adds two servers and a virtual IP.
@@ -57,10 +58,7 @@ pub fn node_local_endpoint(site: &Site) -> Result<()> {
     without_failed_calls(site, || {
         set_endpoint(site, &endpoint)?;
         tell("aged", &site.run(UP)?);
-        site.awaits(PUBLISHED, "10.0.0.12 true")?;
-        block_until("the virtual IP to end", MACHINES_LIMIT, || {
-            site.fails("ping -c 1 -W 1 10.0.0.10")
-        })?;
+        virtual_ip_ends(site, "10.0.0.12")?;
         site.server(4)
             .shell_output("grep 'server: https://127.0.0.1:7445' /etc/kubernetes/kubelet.conf")?;
         worker_reaches_the_api(site)
