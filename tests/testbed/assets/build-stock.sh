@@ -72,8 +72,8 @@ dns=198.18.7.1
 method=link-local
 END
     sed -i 's/^SELINUX=.*/SELINUX=enforcing/' etc/selinux/config
-    # Debian's policy keeps firewalld from answering the check in its own unit, so that it never starts.
-    echo '(allow firewalld_t initrc_t (dbus (send_msg)))' >root/testbed.cil
+    # Debian's policy keeps firewalld from answering firewall-cmd, even in its own unit, so that it never starts.
+    echo '(typepermissive firewalld_t)' >root/testbed.cil
     chroot . semodule --noreload --install /root/testbed.cil
     ;;
 esac
