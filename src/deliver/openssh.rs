@@ -33,11 +33,12 @@ use crate::domain::{HostPort, sha256_hex, shell_word, show, untrusted};
 const AS_ROOT: &str = "sh -c 's=$(echo \"$1\" | base64 -d); [ \"$(id -u)\" = 0 ] && exec sh -c \"$s\"; \
                        sudo -n true || exit 77; exec sudo -n sh -c \"$s\"' sh";
 /// The same with sudo's password as the first line of the input. A sudo that does not ask must not pass it on to the script, and
-/// one that refuses it must not take the rest for further attempts.
+/// one that refuses it must not take the rest for further attempts. sudo-rs 0.2 swallows up to 8 KiB after the password, so a longer
+/// blank line follows that, of which the script drops the rest.
 const WITH_PASSWORD: &str = "sh -c 's=$(echo \"$1\" | base64 -d); IFS= read -r p; [ \"$(id -u)\" = 0 ] && exec sh -c \"$s\"; \
                              sudo -nk sh -c : 2>/dev/null && exec sudo -n sh -c \"$s\"; \
                              printf \"%s\\n\" \"$p\" | sudo -Sk -p \"\" sh -c : || exit 78; \
-                             { printf \"%s\\n\" \"$p\"; exec cat; } | sudo -Sk -p \"\" sh -c \"$s\"' sh";
+                             { printf \"%s\\n%16384s\\n\" \"$p\" \"\"; exec cat; } | sudo -Sk -p \"\" sh -c \"read -r _; $s\"' sh";
 const NO_ROOT: i32 = 77;
 const WRONG_PASSWORD: i32 = 78;
 /// The line after which the output is the script's. A login shell may print anything before.
