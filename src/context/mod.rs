@@ -47,9 +47,9 @@ impl Context {
         self.kubeconfig.is_some() || self.kube_context.is_some()
     }
 
-    /// Reports something that stays. A machine may have written the text.
+    /// Reports something that stays. A machine may have written the text, or it may be a command that lists every machine.
     pub(crate) fn say(&self, about: &str, text: &str) {
-        self.reporter.say(about, &untrusted(text, 1024));
+        self.reporter.say(about, &untrusted(text, 32 * 1024));
     }
 
     pub(crate) fn progress<'a>(&'a self, about: &'a str) -> Progress<'a> {
@@ -168,6 +168,15 @@ pub(crate) mod tests {
             kubeconfig: None,
             kube_context: None,
         }
+    }
+
+    #[test]
+    fn a_command_that_lists_hundreds_of_addresses_stays_whole() {
+        let lines = Arc::new(Lines::default());
+        let sources = "2001:db8:1234:5678:9abc:def0:1234:5678 ".repeat(500);
+        let command = format!("for from in {sources}; do ufw allow from $from; done");
+        context(lines.clone()).say("cp-1", &command);
+        assert_eq!(*lines.0.lock().unwrap(), [format!("cp-1: {command}")]);
     }
 
     #[tokio::test(start_paused = true)]
