@@ -164,7 +164,7 @@ pub(crate) enum DeliverError {
     Checks(String),
     #[error("{0}")]
     Program(String),
-    #[error("{0}\nThe other machines are set up. Run the same command again once that is solved.")]
+    #[error("{0}\nAny other machines are set up. Run the same command again once that is solved.")]
     Failed(String),
 }
 
