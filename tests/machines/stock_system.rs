@@ -217,12 +217,9 @@ fn upgrades_containerd(vm: &Vm) -> Result<()> {
         "kubectl get pods -o jsonpath={.items[*].status.containerStatuses[*].containerID}";
     let (before, mut next) = (run(vm, containers)?, vm.installation["next"].clone());
     next["version"] = NEXT_CONTAINERD.into();
-    let patch = json!({"spec": {"machineConfig": {"installation": {"containerd": next}}}});
-    run(
+    patch(
         vm,
-        &format!(
-            "kubectl -n clusters patch controlplanes.seedbed.dev prod --type merge -p '{patch}'"
-        ),
+        &json!({"machineConfig": {"installation": {"containerd": next}}}),
     )?;
     block_until("the question", LIMIT, || {
         run(
@@ -259,6 +256,12 @@ fn serves(vm: &Vm) -> Result<()> {
         ensure!(status.contains("is healthy"), "{status}");
         Ok(())
     })
+}
+
+fn patch(vm: &Vm, spec: &Value) -> Result<()> {
+    let patch = json!({"spec": spec});
+    let kubectl = "kubectl -n clusters patch controlplanes.seedbed.dev prod --type merge";
+    run(vm, &format!("{kubectl} -p '{patch}'")).map(drop)
 }
 
 fn run(vm: &Vm, line: &str) -> Result<String> {

@@ -21,6 +21,9 @@ use crate::machine::{AGENT_STATE_FOLDER, Refusal, ReportedFile, programs};
 /// Timeout of a command that copies or gives away one file.
 const PATIENCE: Duration = Duration::from_secs(60);
 
+/// Exists on a machine with SELinux.
+const SELINUX: &str = "/sys/fs/selinux/enforce";
+
 /// Folders of settings that systemd applies at boot, and its programs that apply one file.
 const APPLIED: [(&str, &str); 2] = [
     (
@@ -221,7 +224,15 @@ fn write(path: &Path, content: &[u8], mode: u32, owner: &str) -> io::Result<()> 
     }
     // After the owner, whose change clears the setuid bit.
     fs::set_permissions(&staged, Permissions::from_mode(mode))?;
+    let is_new = !disk::place(path).exists();
     disk::put(path)?;
+    // It has no label to keep, and with the one that a service's new file gets, systemd would not load its modules.
+    if is_new
+        && disk::place(Path::new(SELINUX)).exists()
+        && let Err(error) = run(&["restorecon", "--"], &[path])
+    {
+        tracing::warn!(%error, path = %path.display(), "cannot set the SELinux label");
+    }
     disk::settle([path])
 }
 

@@ -1,11 +1,13 @@
 //! Debian 13 with the networks, the sudo and the security modules that other distributions have by default.
 
 use anyhow::{Context, Result};
+use serde_json::json;
 use testbed::progress::say;
 use testbed::rootfs::stock::System;
 use testbed::vm::Vm;
+use testbed::wait::block_until;
 
-use super::{comes_up, init, on_vm, run, serves};
+use super::{LIMIT, comes_up, init, on_vm, patch, run, serves};
 
 /// Reloading a network removes addresses that its manager does not know.
 const VIRTUAL_IP: &str = "--virtual-ip 198.18.7.10";
@@ -35,6 +37,7 @@ fn network_manager_firewalld_and_selinux() {
         let advice = refusal.find("for from in").context(refusal.clone())?;
         vm.on_server(refusal[advice..].lines().next().unwrap_or_default())?;
         comes_up(vm, "")?;
+        loads_a_new_module(vm)?;
         outlives(vm, &["nmcli connection up eth0", "firewall-cmd --reload"])?;
         // What Debian's policy has denied without harm.
         say(&vm.on_server(
@@ -43,6 +46,16 @@ fn network_manager_firewalld_and_selinux() {
         )?);
         Ok(())
     });
+}
+
+/// systemd may only read the agent's file if that has the right SELinux label.
+fn loads_a_new_module(vm: &Vm) -> Result<()> {
+    let file = json!({"path": "/etc/modules-load.d/dummy.conf", "content": "dummy\n"});
+    patch(vm, &json!({"machineConfig": {"files": [file]}}))?;
+    block_until("the module", LIMIT, || {
+        vm.on_server("ls -d /sys/module/dummy")
+    })
+    .map(drop)
 }
 
 /// The virtual IP and the pods work after each of these commands, and after a reboot.

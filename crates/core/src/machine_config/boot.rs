@@ -34,8 +34,8 @@ pub(super) const ETCD_USER: &str = "etcd:etcd";
 pub(super) const SPECIAL_BITS: u32 = 0o7000;
 
 /// kube-proxy exits unless this module is loaded. It has a file of its own, because one more line in `kubernetes.conf` would
-/// make every running machine outdated.
-const LOAD_CONNTRACK: &str = "echo nf_conntrack >/etc/modules-load.d/seedbed.conf";
+/// make every running machine outdated. With SELinux, systemd may only read the file once it has the label of its path.
+const LOAD_CONNTRACK: &str = "echo nf_conntrack >/etc/modules-load.d/seedbed.conf; restorecon -R /etc/modules-load.d 2>/dev/null || true";
 
 /// Commands by the stage at which cloud-init runs them.
 pub(super) struct Boot {

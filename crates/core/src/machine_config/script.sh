@@ -15,7 +15,7 @@ note() {
 # put MODE OWNER PATH, with the content on standard input.
 put() {
     new=${3%/*}/.seedbed-new
-    mkdir -p "${3%/*}/" && (umask 077 && cat >"$new") && chown "$2" "$new" && chmod "$1" "$new" && keep "$3" && mv -fT "$new" "$3"
+    mkdir -p "${3%/*}/" && (umask 077 && cat >"$new") && chown "$2" "$new" && chmod "$1" "$new" && keep "$3" && mv "-fT$label" "$new" "$3"
 }
 
 # keep PATH saves a file that was there before Seedbed, and is about to become another one.
@@ -46,6 +46,8 @@ main() {
     set -e
     umask 022
     [ "$(id -u)" = 0 ] || refuse "this needs root; run it with sudo"
+    # With SELinux, a file needs the label of its path. The one that a service's new file gets keeps systemd from loading modules.
+    label=$([ ! -e /sys/fs/selinux/enforce ] || echo Z)
     state=$(cat "$progress" 2>/dev/null) || true
     if [ -e "$ca" ]; then
         [ "$(sed '/^-----END/q' "$ca" | sha256sum | head -c 64)" = "$identity" ] ||
