@@ -16,7 +16,6 @@ use testbed::{Component, StateDir, build, up};
 
 use super::report::{Report, mebibytes, median, number, seconds};
 use super::trio::LIMIT;
-use crate::minimal;
 
 const HAPROXY: &str = "defaults\n mode tcp\n timeout connect 2s\n timeout client 1h\n timeout server 1h\n\
                        listen api\n bind :7443\n server a 10.0.0.11:6443\n server b 10.0.0.12:6443\n server c 10.0.0.13:6443\n";
@@ -101,12 +100,12 @@ fn by_kubeadm(servers: &[Machine]) -> Result<Duration> {
         server.exec(&["ln", "/usr/bin/kubeadm", "/usr/bin/kubectl"])?;
     }
     let options = kubeadm::Options {
-        version: minimal::VERSION.to_owned(),
+        version: format!("v{}", Component::Kubernetes.version()?),
         endpoint: format!("{}:6443", servers[0].address()),
         pod_cidr: "10.244.0.0/16".to_owned(),
         service_cidr: "10.96.0.0/12".to_owned(),
         skip_addons: false,
-        etcdctl: build::program(Component::Etcd, "etcdctl")?,
+        etcdctl: build::program(Component::etcd()?, "etcdctl")?,
     };
     let elapsed = kubeadm::bring_up(servers, &options)?;
     Ok(elapsed.init + elapsed.joins.iter().sum::<Duration>())
