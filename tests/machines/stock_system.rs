@@ -39,6 +39,12 @@ const PATIENCE: &str = "  patches:
         containers:
         - name: kube-scheduler
           readinessProbe: {periodSeconds: 10}
+  - target: etcd
+    patch: |
+      spec:
+        containers:
+        - name: etcd
+          readinessProbe: {periodSeconds: 10}
   controllerManager: {extraArgs: LEASE}
   scheduler: {extraArgs: LEASE}
 ";
@@ -123,7 +129,7 @@ fn init(vm: &Vm, flags: &str) -> Result<()> {
     progress::output(write.arg(manifest.lines().map(fitted).collect::<String>())).map(drop)
 }
 
-/// Runs `up`, and starts three pods and a Service.
+/// Runs `up`, and starts two pods and a Service.
 fn comes_up(vm: &Vm, flags: &str) -> Result<()> {
     let mut up = vm.laptop(&format!("seedbed up -f cluster.yaml {flags}"));
     ensure!(up.status()?.success(), "up has failed");
@@ -133,27 +139,28 @@ fn comes_up(vm: &Vm, flags: &str) -> Result<()> {
     )?;
     vm.on_server("ls -d /sys/fs/cgroup/kubepods.slice")?;
 
-    for (name, command) in [
-        ("web", "httpd -f -p 8080 -h /etc"),
-        ("client", "sleep 86400"),
-        ("stranger", "sleep 86400"),
-    ] {
-        let container = json!({"name": name, "image": TOOLS_IMAGE, "args": command.split(' ').collect::<Vec<_>>()});
-        let pod = json!({
-            "apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "labels": {"app": name}},
-            "spec": {"containers": [container]},
-        });
-        let apply = format!("kubectl apply -f - <<<'{pod}'");
-        block_until(&format!("pod {name}"), LIMIT, || run(vm, &apply))?;
-    }
+    start_pod(vm, "web", "httpd -f -p 8080 -h /etc")?;
+    start_pod(vm, "client", "sleep 86400")?;
     run(vm, "kubectl expose pod web --port 80 --target-port 8080")?;
     serves(vm)?;
     // The pods' images were pulled a moment ago. A real server's disk would have them by now.
     vm.on_server("sync").map(drop)
 }
 
+fn start_pod(vm: &Vm, name: &str, command: &str) -> Result<()> {
+    let container =
+        json!({"name": name, "image": TOOLS_IMAGE, "args": command.split(' ').collect::<Vec<_>>()});
+    let pod = json!({
+        "apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "labels": {"app": name}},
+        "spec": {"containers": [container]},
+    });
+    let apply = format!("kubectl apply -f - <<<'{pod}'");
+    block_until(&format!("pod {name}"), LIMIT, || run(vm, &apply)).map(drop)
+}
+
 /// The policies stay for the rest of the test.
 fn enforces_policies(vm: &Vm) -> Result<()> {
+    start_pod(vm, "stranger", "sleep 86400")?;
     let add = |name: &str, spec: Value| {
         let policy = json!({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": name}, "spec": spec});
         run(vm, &format!("kubectl apply -f - <<<'{policy}'"))

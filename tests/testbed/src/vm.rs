@@ -43,6 +43,13 @@ const KERNEL_ARGUMENTS: &str =
 const FEWER_SWITCHES: &str = "set -e; cd /sys/kernel/debug/sched
     echo NO_WAKEUP_PREEMPTION >features; echo 20000000 >base_slice_ns";
 
+/// Otherwise, statistics and Go's spinning threads leave so little CPU time that the virtual IP cannot renew its Lease.
+const LESS_IDLE_WORK: &str = r#"set -e; mkdir -p /etc/containerd/conf.d /etc/systemd/system.conf.d
+    printf 'version = 3\n[plugins."io.containerd.cri.v1.runtime"]\nstats_collect_period = "2m"\n' >/etc/containerd/conf.d/testbed.toml
+    echo KUBELET_EXTRA_ARGS=--housekeeping-interval=2m >/etc/default/kubelet
+    printf '[Manager]\nDefaultEnvironment=GOMAXPROCS=1 GOGC=400\n' >/etc/systemd/system.conf.d/testbed.conf
+    systemctl daemon-reload; systemctl set-property system.slice CPUWeight=50"#;
+
 pub struct Vm {
     state: StateDir,
     system: System,
@@ -125,7 +132,7 @@ impl Vm {
             self.on_server(FEWER_SWITCHES)
         })?;
         self.qemu = Some(qemu);
-        Ok(())
+        self.on_server(LESS_IDLE_WORK).map(drop)
     }
 
     pub fn reboot(&self) -> Result<()> {
