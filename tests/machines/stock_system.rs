@@ -23,7 +23,7 @@ use crate::image_build::{make_root, runs_in};
 const LIMIT: Duration = Duration::from_secs(15 * 60);
 
 /// With kubeadm's limits, the kubelet kills an emulated API server that is still starting, and leaders lose their leases. A TLS
-/// handshake for every second's probe would take much of the CPU.
+/// handshake for every second's probe would take much of the CPU, and so would the two controllers that watch every resource.
 const PATIENCE: &str = "  patches:
   - target: kube-apiserver
     patch: |
@@ -45,11 +45,21 @@ const PATIENCE: &str = "  patches:
         containers:
         - name: etcd
           readinessProbe: {periodSeconds: 10}
-  controllerManager: {extraArgs: LEASE}
-  scheduler: {extraArgs: LEASE}
+  - target: corednsdeployment
+    patch: |
+      spec:
+        replicas: 1
+        template:
+          spec:
+            containers:
+            - name: coredns
+              livenessProbe: {timeoutSeconds: 30}
+              readinessProbe: {timeoutSeconds: 30}
+  controllerManager: {extraArgs: [LEASE, {name: controllers, value: '*,bootstrapsigner,tokencleaner,-garbagecollector,-resourcequota'}]}
+  scheduler: {extraArgs: [LEASE]}
 ";
-const LEASE: &str = "[{name: leader-elect-lease-duration, value: 90s}, \
-    {name: leader-elect-renew-deadline, value: 80s}, {name: leader-elect-retry-period, value: 10s}]";
+const LEASE: &str = "{name: leader-elect-lease-duration, value: 90s}, \
+    {name: leader-elect-renew-deadline, value: 80s}, {name: leader-elect-retry-period, value: 10s}";
 const POLICIES: &str = "network-policies, version: ";
 
 #[test]
@@ -155,7 +165,7 @@ fn start_pod(vm: &Vm, name: &str, command: &str) -> Result<()> {
         "spec": {"containers": [container]},
     });
     let apply = format!("kubectl apply -f - <<<'{pod}'");
-    block_until(&format!("pod {name}"), LIMIT, || run(vm, &apply)).map(drop)
+    await_vm(&format!("pod {name}"), || run(vm, &apply)).map(drop)
 }
 
 /// The policies stay for the rest of the test.
@@ -202,7 +212,7 @@ enum Call {
 /// Waits until a pod's call to the Service `web` ends like this.
 fn awaits_call(vm: &Vm, pod: &str, wanted: Call) -> Result<()> {
     let curl = "curl -s -m 15 -o /dev/null -w '%{exitcode} %{time_namelookup}' http://web.default.svc.cluster.local./passwd";
-    block_until(&format!("a call of {pod} to be {wanted:?}"), LIMIT, || {
+    await_vm(&format!("a call of {pod} to be {wanted:?}"), || {
         let said = run(
             vm,
             &format!("kubectl exec {pod} --request-timeout=90s -- {curl} || true"),
@@ -228,13 +238,13 @@ fn upgrades_containerd(vm: &Vm) -> Result<()> {
         vm,
         &json!({"machineConfig": {"installation": {"containerd": next}}}),
     )?;
-    block_until("the question", LIMIT, || {
+    await_vm("the question", || {
         run(
             vm,
             "seedbed plan | grep -o 'kubectl -n clusters annotate .*' >approval && bash approval",
         )
     })?;
-    block_until("the new containerd", LIMIT, || {
+    await_vm("the new containerd", || {
         let runs = run(
             vm,
             "kubectl get nodes -o jsonpath={..containerRuntimeVersion}",
@@ -249,12 +259,12 @@ fn upgrades_containerd(vm: &Vm) -> Result<()> {
 
 /// A pod resolves the name of a Service and reaches it, and Seedbed says that all is well.
 fn serves(vm: &Vm) -> Result<()> {
-    block_until("the Service", LIMIT, || {
+    await_vm("the Service", || {
         let get = "kubectl exec client --request-timeout=60s -- curl -fsS -m 20 http://web/passwd";
         ensure!(run(vm, get)?.starts_with("root:"));
         Ok(())
     })?;
-    block_until("a live operator and its status", LIMIT, || {
+    await_vm("a live operator and its status", || {
         run(
             vm,
             "kubectl -n seedbed-system rollout status deployment seedbed --timeout=30s",
@@ -262,6 +272,13 @@ fn serves(vm: &Vm) -> Result<()> {
         let status = run(vm, "seedbed status")?;
         ensure!(status.contains("is healthy"), "{status}");
         Ok(())
+    })
+}
+
+/// Pauses after a failure, because each attempt takes the machine a second or more.
+fn await_vm<T>(what: &str, attempt: impl Fn() -> Result<T>) -> Result<T> {
+    block_until(what, LIMIT, || {
+        attempt().inspect_err(|_| std::thread::sleep(Duration::from_secs(10)))
     })
 }
 

@@ -39,16 +39,19 @@ const KERNEL_ARGUMENTS: &str =
     "root=/dev/vda rw console=ttyS0 net.ifnames=0 mitigations=off highres=off tsc=reliable quiet";
 
 /// QEMU forgets where its translated code is whenever the guest switches processes, and Go's short sleeps cause thousands of
-/// switches per second. `highres=off` rounds these sleeps up to a tick.
+/// switches per second. `highres=off` rounds these sleeps up to a tick. Requests would then wait for seconds, so the programs that
+/// serve them get a real-time priority.
 const FEWER_SWITCHES: &str = "set -e; cd /sys/kernel/debug/sched
-    echo NO_WAKEUP_PREEMPTION >features; echo 20000000 >base_slice_ns";
+    echo NO_WAKEUP_PREEMPTION >features; echo 20000000 >base_slice_ns
+    systemd-run -q sh -c 'while sleep 30; do pidof etcd kube-apiserver virtual-ip | xargs -rn1 chrt -arp 1; done'";
 
-/// Otherwise, statistics and Go's spinning threads leave so little CPU time that the virtual IP cannot renew its Lease.
+/// Otherwise, statistics and Go's spinning threads leave so little CPU time that the virtual IP cannot renew its Lease. A
+/// reboot would wait 90 seconds for the containers.
 const LESS_IDLE_WORK: &str = r#"set -e; mkdir -p /etc/containerd/conf.d /etc/systemd/system.conf.d
     printf 'version = 3\n[plugins."io.containerd.cri.v1.runtime"]\nstats_collect_period = "2m"\n' >/etc/containerd/conf.d/testbed.toml
     echo KUBELET_EXTRA_ARGS=--housekeeping-interval=2m >/etc/default/kubelet
-    printf '[Manager]\nDefaultEnvironment=GOMAXPROCS=1 GOGC=400\n' >/etc/systemd/system.conf.d/testbed.conf
-    systemctl daemon-reload; systemctl set-property system.slice CPUWeight=50"#;
+    printf '[Manager]\nDefaultEnvironment=GOMAXPROCS=1 GOGC=400\nDefaultTimeoutStopSec=20\n' >/etc/systemd/system.conf.d/testbed.conf
+    systemctl daemon-reload"#;
 
 pub struct Vm {
     state: StateDir,
