@@ -165,7 +165,7 @@ fn start_pod(vm: &Vm, name: &str, command: &str) -> Result<()> {
         "spec": {"containers": [container]},
     });
     let apply = format!("kubectl apply -f - <<<'{pod}'");
-    await_vm(&format!("pod {name}"), || run(vm, &apply)).map(drop)
+    block_until(&format!("pod {name}"), LIMIT, || run(vm, &apply)).map(drop)
 }
 
 /// The policies stay for the rest of the test.
@@ -212,7 +212,7 @@ enum Call {
 /// Waits until a pod's call to the Service `web` ends like this.
 fn awaits_call(vm: &Vm, pod: &str, wanted: Call) -> Result<()> {
     let curl = "curl -s -m 15 -o /dev/null -w '%{exitcode} %{time_namelookup}' http://web.default.svc.cluster.local./passwd";
-    await_vm(&format!("a call of {pod} to be {wanted:?}"), || {
+    block_until(&format!("a call of {pod} to be {wanted:?}"), LIMIT, || {
         let said = run(
             vm,
             &format!("kubectl exec {pod} --request-timeout=90s -- {curl} || true"),
@@ -238,13 +238,13 @@ fn upgrades_containerd(vm: &Vm) -> Result<()> {
         vm,
         &json!({"machineConfig": {"installation": {"containerd": next}}}),
     )?;
-    await_vm("the question", || {
+    block_until("the question", LIMIT, || {
         run(
             vm,
             "seedbed plan | grep -o 'kubectl -n clusters annotate .*' >approval && bash approval",
         )
     })?;
-    await_vm("the new containerd", || {
+    block_until("the new containerd", LIMIT, || {
         let runs = run(
             vm,
             "kubectl get nodes -o jsonpath={..containerRuntimeVersion}",
@@ -259,12 +259,12 @@ fn upgrades_containerd(vm: &Vm) -> Result<()> {
 
 /// A pod resolves the name of a Service and reaches it, and Seedbed says that all is well.
 fn serves(vm: &Vm) -> Result<()> {
-    await_vm("the Service", || {
+    block_until("the Service", LIMIT, || {
         let get = "kubectl exec client --request-timeout=60s -- curl -fsS -m 20 http://web/passwd";
         ensure!(run(vm, get)?.starts_with("root:"));
         Ok(())
     })?;
-    await_vm("a live operator and its status", || {
+    block_until("a live operator and its status", LIMIT, || {
         run(
             vm,
             "kubectl -n seedbed-system rollout status deployment seedbed --timeout=30s",
@@ -272,13 +272,6 @@ fn serves(vm: &Vm) -> Result<()> {
         let status = run(vm, "seedbed status")?;
         ensure!(status.contains("is healthy"), "{status}");
         Ok(())
-    })
-}
-
-/// Pauses after a failure, because each attempt takes the machine a second or more.
-fn await_vm<T>(what: &str, attempt: impl Fn() -> Result<T>) -> Result<T> {
-    block_until(what, LIMIT, || {
-        attempt().inspect_err(|_| std::thread::sleep(Duration::from_secs(10)))
     })
 }
 

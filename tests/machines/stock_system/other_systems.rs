@@ -5,8 +5,9 @@ use serde_json::json;
 use testbed::progress::say;
 use testbed::rootfs::stock::System;
 use testbed::vm::Vm;
+use testbed::wait::block_until;
 
-use super::{await_vm, comes_up, init, on_vm, patch, run, serves};
+use super::{LIMIT, comes_up, init, on_vm, patch, run, serves};
 
 /// Reloading a network removes addresses that its manager does not know.
 const VIRTUAL_IP: &str = "--virtual-ip 198.18.7.10";
@@ -51,7 +52,10 @@ fn network_manager_firewalld_and_selinux() {
 fn loads_a_new_module(vm: &Vm) -> Result<()> {
     let file = json!({"path": "/etc/modules-load.d/dummy.conf", "content": "dummy\n"});
     patch(vm, &json!({"machineConfig": {"files": [file]}}))?;
-    await_vm("the module", || vm.on_server("ls -d /sys/module/dummy")).map(drop)
+    block_until("the module", LIMIT, || {
+        vm.on_server("ls -d /sys/module/dummy")
+    })
+    .map(drop)
 }
 
 /// The virtual IP and the pods work after each of these commands, and after a reboot.
