@@ -174,7 +174,7 @@ pub(super) async fn init(
         control_plane: &servers[..args.hosts.len()],
         workers: &servers[args.hosts.len()..],
     };
-    let text = draft::manifest(&cluster, |about, text| context.say(about, text))?;
+    let text = draft::manifest(&cluster, |about, text| context.advise(about, text))?;
     let mut written = manifest::parse([Ok(("the manifest".to_owned(), text.clone().into()))])?;
     written.default_agent_images();
     objects::resolve(&written)?;

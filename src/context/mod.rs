@@ -15,6 +15,7 @@ use tokio::time::timeout;
 pub use self::reporter::Reporter;
 pub(crate) use self::reporter::{Progress, QUIET};
 use self::transport::{SshOptions, Transport};
+use crate::bounds::Bound;
 use crate::controllers::Dialer;
 use crate::domain::untrusted;
 use crate::runtime::clock::Clock;
@@ -47,8 +48,14 @@ impl Context {
         self.kubeconfig.is_some() || self.kube_context.is_some()
     }
 
-    /// Reports something that stays. A machine may have written the text, or it may be a command that lists every machine.
+    /// Reports something that stays. A machine may have written the text.
     pub(crate) fn say(&self, about: &str, text: &str) {
+        let limit = Bound::UntrustedMessage.limit();
+        self.reporter.say(about, &untrusted(text, limit));
+    }
+
+    /// As [`Self::say`], for Seedbed's own advice, which may hold a command that lists every machine.
+    pub(crate) fn advise(&self, about: &str, text: &str) {
         self.reporter.say(about, &untrusted(text, 32 * 1024));
     }
 
@@ -175,8 +182,16 @@ pub(crate) mod tests {
         let lines = Arc::new(Lines::default());
         let sources = "2001:db8:1234:5678:9abc:def0:1234:5678 ".repeat(500);
         let command = format!("for from in {sources}; do ufw allow from $from; done");
-        context(lines.clone()).say("cp-1", &command);
+        context(lines.clone()).advise("cp-1", &command);
         assert_eq!(*lines.0.lock().unwrap(), [format!("cp-1: {command}")]);
+    }
+
+    #[test]
+    fn a_machine_cannot_flood_the_terminal() {
+        let lines = Arc::new(Lines::default());
+        context(lines.clone()).say("cp-1", &"x".repeat(5000));
+        let cut = format!("cp-1: {}…", "x".repeat(1023));
+        assert_eq!(*lines.0.lock().unwrap(), [cut]);
     }
 
     #[tokio::test(start_paused = true)]

@@ -470,7 +470,7 @@ fn report(context: &Context, findings: &[Finding], ignored: &[Check]) -> Result<
     let texts = |all: &[&Finding]| grouped(all.iter().map(|it| (&*it.machine, it.to_string())));
     for (machines, text) in texts(&warnings) {
         for line in format!("warning: {text}").lines() {
-            context.say(&machines, line);
+            context.advise(&machines, line);
         }
     }
     let mut lines: Vec<String> = texts(&faults)
