@@ -234,16 +234,10 @@ fn upgrades_containerd(vm: &Vm) -> Result<()> {
         "kubectl get pods -o jsonpath={.items[*].status.containerStatuses[*].containerID}";
     let (before, mut next) = (run(vm, containers)?, vm.installation["next"].clone());
     next["version"] = NEXT_CONTAINERD.into();
-    patch(
+    change(
         vm,
         &json!({"machineConfig": {"installation": {"containerd": next}}}),
     )?;
-    block_until("the question", LIMIT, || {
-        run(
-            vm,
-            "seedbed plan | grep -o 'kubectl -n clusters annotate .*' >approval && bash approval",
-        )
-    })?;
     block_until("the new containerd", LIMIT, || {
         let runs = run(
             vm,
@@ -275,10 +269,14 @@ fn serves(vm: &Vm) -> Result<()> {
     })
 }
 
-fn patch(vm: &Vm, spec: &Value) -> Result<()> {
+/// Patches the ControlPlane, and approves the plan, as a change of the only server requires.
+fn change(vm: &Vm, spec: &Value) -> Result<()> {
     let patch = json!({"spec": spec});
     let kubectl = "kubectl -n clusters patch controlplanes.seedbed.dev prod --type merge";
-    run(vm, &format!("{kubectl} -p '{patch}'")).map(drop)
+    run(vm, &format!("{kubectl} -p '{patch}'"))?;
+    let approve =
+        "seedbed plan | grep -o 'kubectl -n clusters annotate .*' >approval && bash approval";
+    block_until("the plan", LIMIT, || run(vm, approve)).map(drop)
 }
 
 fn run(vm: &Vm, line: &str) -> Result<String> {

@@ -7,7 +7,7 @@ use testbed::rootfs::stock::System;
 use testbed::vm::Vm;
 use testbed::wait::block_until;
 
-use super::{LIMIT, comes_up, init, on_vm, patch, run, serves};
+use super::{LIMIT, change, comes_up, init, on_vm, run, serves};
 
 /// Reloading a network removes addresses that its manager does not know.
 const VIRTUAL_IP: &str = "--virtual-ip 198.18.7.10";
@@ -51,7 +51,7 @@ fn network_manager_firewalld_and_selinux() {
 /// systemd may only read the agent's file if that has the right SELinux label.
 fn loads_a_new_module(vm: &Vm) -> Result<()> {
     let file = json!({"path": "/etc/modules-load.d/dummy.conf", "content": "dummy\n"});
-    patch(vm, &json!({"machineConfig": {"files": [file]}}))?;
+    change(vm, &json!({"machineConfig": {"files": [file]}}))?;
     block_until("the module", LIMIT, || {
         vm.on_server("ls -d /sys/module/dummy")
     })
