@@ -201,6 +201,10 @@ pub fn serve(world: &mut World, name: &str, request: &http::Request<Bytes>) -> R
                 .get(AGENT_MANIFEST)
                 .map(|file| file.content.to_vec());
             let own = own.filter(|new| Some(new) != machine.disk.read(AGENT_MANIFEST).as_ref());
+            // A kubelet ends no pod until it has reached its API server, which needs the member beside it.
+            let keeps_pods = machine.control_plane.is_some()
+                && machine.servers.member.is_some()
+                && machine.data_of.is_none();
             let machine = world.machines.get_mut(name).unwrap();
             let agent = machine.agent.as_mut().unwrap();
             if let Some(refusal) = refusal.or_else(|| agent.try_out(own.as_ref()?)) {
@@ -211,7 +215,7 @@ pub fn serve(world: &mut World, name: &str, request: &http::Request<Bytes>) -> R
             }
             if own.is_some() && agent.loses_next {
                 (agent.loses_next, agent.is_stopped, agent.failed) = (false, true, own);
-            } else {
+            } else if own.is_none() || !keeps_pods {
                 make(world, name, &change);
             }
             world.log.say(told);

@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use crate::own_seed::of_operator;
 use crate::store::Id;
 use crate::user::{Answers, UP, User, assert_says, with_cluster};
 
@@ -194,7 +195,7 @@ fn revoked_keys_only_return_with_a_warning() {
 fn blank_servers_get_the_build_that_restores_them() {
     with_cluster(async |user| {
         let now = user.world().clock.now();
-        let deployment = crate::own_seed::of_operator("Deployment");
+        let deployment = of_operator("Deployment");
         // As a later build would have left it.
         let mut later = user
             .world()
@@ -216,5 +217,19 @@ fn blank_servers_get_the_build_that_restores_them() {
             installed.text("/spec/template/spec/containers/0/image"),
             Some("seedbed.invalid/seedbed:later")
         );
+    });
+}
+
+#[test]
+fn servers_rejoin_before_they_get_another_agent() {
+    with_cluster(async |user| {
+        let backup = user.backs_up("old").await;
+        user.edit(
+            "  agent:\n",
+            "  agent:\n    image: registry.example.net/seedbed:next\n",
+        );
+        user.succeeds(&format!("{RESTORE} --backup {backup}")).await;
+        user.waits(300).await;
+        assert_eq!(user.finds().await, [""; 0], "{}", user.said());
     });
 }

@@ -14,7 +14,7 @@ use crate::domain::NodeName;
 use crate::kube_ext::call::CallError;
 use crate::machine::host::HostChange;
 use crate::machine::notes::Confirmation;
-use crate::machine::{Change, ETCD_GUARD, KubeletChange, LackingFile, MachinePod};
+use crate::machine::{AGENT_MANIFEST, Change, ETCD_GUARD, KubeletChange, LackingFile, MachinePod};
 use crate::rollout::group::{GroupMachine, MachineGroup, Visit};
 use crate::rollout::{Act, Drain};
 use crate::workload;
@@ -56,9 +56,12 @@ impl Action {
     /// The step that a machine needs whatever its policy says, if any.
     pub(super) fn upkeep(machine: &GroupMachine<'_>) -> Option<Self> {
         let account = machine.account()?;
+        // Its certificates may have expired meanwhile. A new agent has to wait if the old one can rejoin: a kubelet replaces no
+        // pod until it has reached its API server, which needs this member.
+        let is_urgent =
+            |file: &LackingFile| file.path != AGENT_MANIFEST || account.has_earlier_agent();
         let step = match machine.member.is_some_and(|member| member.awaits_old_disk) {
-            // Its certificates may have expired meanwhile.
-            true if !account.lacking.is_empty() => Step::Reload,
+            true if account.lacking.iter().any(is_urgent) => Step::Reload,
             true if !account.has_earlier_agent() => Step::Rejoin,
             _ => confirmation(machine).map(|_| Step::Confirm)?,
         };
