@@ -4,9 +4,9 @@
 
 use std::error::Error;
 
-use k8s_openapi::api::apps::v1::Deployment;
-use k8s_openapi::api::core::v1::{Namespace, Node, Secret};
-use kube::api::{ListParams, Patch, PatchParams};
+use k8s_openapi::api::apps::v1::{Deployment, ReplicaSet};
+use k8s_openapi::api::core::v1::{Namespace, Node, Pod, Secret};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
@@ -301,6 +301,22 @@ pub(crate) fn objects(namespace: &str) -> Result<Vec<Value>, Box<dyn Error>> {
     let mut objects = yaml::documents(&text, yaml::bounded())?;
     objects.retain(Value::is_object);
     Ok(objects)
+}
+
+/// Deletes the operator's Deployment with all that belongs to it, without waiting for the garbage collector.
+pub(crate) async fn remove(client: Client) -> Result<(), Wait> {
+    let ours = ListParams::default().labels(&format!("app.kubernetes.io/instance={RELEASE}"));
+    let now = DeleteParams::background().grace_period(0);
+    Api::<Deployment>::namespaced(client.clone(), NAMESPACE)
+        .delete_collection(&now, &ours)
+        .await?;
+    Api::<ReplicaSet>::namespaced(client.clone(), NAMESPACE)
+        .delete_collection(&now, &ours)
+        .await?;
+    Api::<Pod>::namespaced(client, NAMESPACE)
+        .delete_collection(&now, &ours)
+        .await?;
+    Ok(())
 }
 
 /// Lets the operator start on a Node.

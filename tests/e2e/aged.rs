@@ -27,6 +27,7 @@ const OF_AN_EARLIER_SEEDBED: Steps = steps![
     endpoint::node_local_endpoint,
 ];
 const OF_THE_LAST_RELEASE: Steps = steps![last_release::new_seedbed];
+const NOT_YET_UPGRADED: Steps = steps![last_release::restore_by_new_seedbed];
 const OF_KUBEADM: Steps = steps![adopted::upgrade_after_adoption];
 
 #[test]
@@ -43,6 +44,9 @@ fn journey() {
             })
         }),
         (OF_THE_LAST_RELEASE, |steps| {
+            on_servers(4, "10.0.0.10", |site| steps.run(|step| step(site)))
+        }),
+        (NOT_YET_UPGRADED, |steps| {
             on_servers(4, "10.0.0.10", |site| steps.run(|step| step(site)))
         }),
         (OF_KUBEADM, |steps| {

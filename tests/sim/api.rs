@@ -20,7 +20,7 @@ use serde_json::{Map, Value, json};
 
 use crate::store::{Change, Id, Object, Store, items};
 
-const KINDS: [&str; 27] = [
+const KINDS: [&str; 28] = [
     "APIService",
     "CertificateSigningRequest",
     "ClusterRole",
@@ -40,6 +40,7 @@ const KINDS: [&str; 27] = [
     "NodePool",
     "Pod",
     "PodDisruptionBudget",
+    "ReplicaSet",
     "Role",
     "RoleBinding",
     "Secret",

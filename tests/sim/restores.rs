@@ -233,3 +233,29 @@ fn servers_rejoin_before_they_get_another_agent() {
         assert_eq!(user.finds().await, [""; 0], "{}", user.said());
     });
 }
+
+#[test]
+fn the_operator_of_a_backup_makes_way_for_this_build() {
+    with_cluster(async |user| {
+        let now = user.world().clock.now();
+        let [deployment, replica_set, pod] = ["Deployment", "ReplicaSet", "Pod"].map(of_operator);
+        let stored = |user: &User, id| user.world().workload().store.get(id).map(|it| it.json());
+        let mut earlier = stored(user, &deployment).unwrap();
+        earlier["spec"]["template"]["spec"]["containers"][0]["image"] =
+            "seedbed.invalid/seedbed:earlier".into();
+        let metadata = json!({"labels": earlier["spec"]["selector"]["matchLabels"]});
+        let on_founder = json!({"metadata": metadata, "spec": {"nodeName": "cp-1"}});
+        for (id, object) in [
+            (&deployment, earlier),
+            (&replica_set, json!({"metadata": metadata})),
+            (&pod, on_founder),
+        ] {
+            user.world().workload().store.put(id, object, now);
+        }
+        let backup = user.backs_up("old").await;
+
+        user.succeeds(&format!("{RESTORE} --backup {backup}")).await;
+        let left = [&replica_set, &pod].map(|id| stored(user, id));
+        assert_eq!(left, [None, None]);
+    });
+}

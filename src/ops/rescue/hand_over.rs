@@ -145,6 +145,8 @@ impl<'a> HandOver<'a> {
         }
         if installed == Installed::Outdated {
             operator.prepare(cluster, &site.state).await?;
+            // A rolling update would never end: the old pod holds the port on the founder, the only Node that can start a pod.
+            cluster.wait(operator::RELEASE, operator::remove).await?;
             operator.apply(cluster).await?;
         }
         Ok(())

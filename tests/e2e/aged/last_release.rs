@@ -1,4 +1,4 @@
-//! The README's cluster, as 0.2.0 has made it, is upgraded as the manual says.
+//! The README's cluster, as 0.2.0 has made it, is upgraded as the manual says, or by a restore.
 
 use anyhow::{Result, ensure};
 use testbed::wait::block_until;
@@ -16,33 +16,52 @@ const KEPT: &str = "set -eo pipefail
     kubectl get pods -o jsonpath={..containerID}
     kubectl -n kube-system get pods -l 'component in (etcd, kube-apiserver)' -o jsonpath={..containerID}";
 
-pub fn new_seedbed(site: &Site) -> Result<()> {
-    super::bring_earlier(site, "4")?;
-    let init = init_with_a_worker()?.replacen("seedbed", "./earlier", 1);
-    site.run(&format!("{init} && ./earlier up -f cluster.yaml"))?;
-    start_application(site)?;
-    site.run("./earlier backup now --output before")?;
+const RESTORE: &str = "seedbed restore -f cluster.yaml --backup before --yes";
 
+pub fn new_seedbed(site: &Site) -> Result<()> {
+    found(site)?;
     let kept = || anyhow::Ok([members(site)?, site.run(KEPT)?]);
     let before = kept()?;
     // No clients of the API: the virtual IP moves with the new build, which resets their connections once.
     without_failed_calls(site, || {
         tell("aged", &site.run(UP)?);
-        block_until("today's agents", 2 * MACHINES_LIMIT, || {
-            let versions = site.run(
-                "kubectl -n clusters get controlplanes.seedbed.dev,nodepools.seedbed.dev -o jsonpath={..agent.version}",
-            )?;
-            ensure!(
-                versions == [env!("CARGO_PKG_VERSION"); 4].join(" "),
-                "{versions}"
-            );
-            site.run(PLANS)
-        })
+        has_new_agents(site)
     })?;
     let after = kept()?;
     ensure!(after == before, "{before:?} is now {after:?}");
     is_healthy(site)?;
 
-    site.run("seedbed restore -f cluster.yaml --backup before --yes")?;
+    // The backup has the old operator, and the machines have the new agents.
+    site.run(RESTORE)?;
+    has_new_agents(site)?;
     is_healthy(site)
+}
+
+/// The laptop has the new CLI, and the cluster needs a restore before it was upgraded.
+pub fn restore_by_new_seedbed(site: &Site) -> Result<()> {
+    found(site)?;
+    site.run(RESTORE)?;
+    has_new_agents(site)?;
+    is_healthy(site)
+}
+
+fn found(site: &Site) -> Result<()> {
+    super::bring_earlier(site, "4")?;
+    let init = init_with_a_worker()?.replacen("seedbed", "./earlier", 1);
+    site.run(&format!("{init} && ./earlier up -f cluster.yaml"))?;
+    start_application(site)?;
+    site.run("./earlier backup now --output before").map(drop)
+}
+
+fn has_new_agents(site: &Site) -> Result<()> {
+    block_until("today's agents", 2 * MACHINES_LIMIT, || {
+        let versions = site.run(
+            "kubectl -n clusters get controlplanes.seedbed.dev,nodepools.seedbed.dev -o jsonpath={..agent.version}",
+        )?;
+        ensure!(
+            versions == [env!("CARGO_PKG_VERSION"); 4].join(" "),
+            "{versions}"
+        );
+        site.run(PLANS).map(drop)
+    })
 }
