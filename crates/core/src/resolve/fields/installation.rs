@@ -168,11 +168,12 @@ fn release(checker: &mut Checker, field: &str, program: Program, given: &Downloa
     let pinned = pinned.map(|(architecture, sum)| (architecture.to_owned(), sum.to_owned()));
     let sha256 = given.sha256.clone().filter(|sums| !sums.is_empty());
     let sha256 = sha256.unwrap_or_else(|| pinned.collect());
-    let newest = newest_release(program);
-    if numbers(version)
-        .is_none_or(|[major, minor, patch]| format!("{major}.{minor}.{patch}") != version)
-    {
-        let message = format!("{} is no release; write it as {newest}", show(version));
+    let meant = match numbers(version) {
+        Some([major, minor, patch]) => format!("{major}.{minor}.{patch}"),
+        None => newest_release(program).to_owned(),
+    };
+    if meant != version {
+        let message = format!("{} is not a release; write it as {meant}", show(version));
         checker.invalid(format!("{field}.version"), message);
     }
     let template = given.template.as_deref().unwrap_or(usual.template);

@@ -98,6 +98,13 @@ fn a_mirror_of_containerd_is_asked_for_the_release_that_it_was_made_for() {
 }
 
 #[test]
+fn a_misspelt_release_is_corrected_to_the_one_that_was_meant() {
+    let config = json!({"installation": {"containerd": {"version": "v2.3.9"}}});
+    let found = problems(&with_agents(&[("/spec/machineConfig", config)]));
+    assert!(found[0].message.ends_with("write it as 2.3.9"), "{found:?}");
+}
+
+#[test]
 fn mistakes_name_their_field() {
     let shared = |host: &str, given| ("/spec/endpoint", json!({"host": host, "virtualIP": given}));
     let right = shared("198.18.0.10", json!({}));
