@@ -93,8 +93,8 @@ impl Rules {
             false => ("has a public address and".to_owned(), ""),
         };
         Some(format!(
-            "{plain} no firewall, so anyone can send packets into the pod network, and reach {etcd}the kubelet and the agent; unless \
-             your provider's firewall admits only SSH and the API, install {firewall}, and run this as root there:\n      {commands}"
+            "{plain} no firewall, so anyone can send packets into the pod network, and reach {etcd}the kubelet and Seedbed's own ports; \
+             unless your provider's firewall admits only SSH and the API, install {firewall}, and run this as root there:\n      {commands}"
         ))
     }
 }
