@@ -93,11 +93,10 @@ pub fn found(servers: &Servers, flags: &str) -> Result<()> {
 
 fn by_kubeadm(servers: &[Machine]) -> Result<Duration> {
     for server in servers {
-        fs::copy(
-            build::program(Component::Kubernetes, "kubeadm")?,
-            server.file("/usr/bin/kubeadm"),
-        )?;
-        server.exec(&["ln", "/usr/bin/kubeadm", "/usr/bin/kubectl"])?;
+        for name in ["kubeadm", "kubectl"] {
+            let program = build::program(Component::Kubernetes, name)?;
+            fs::copy(program, server.file(&format!("/usr/bin/{name}")))?;
+        }
     }
     let options = kubeadm::Options {
         version: format!("v{}", Component::Kubernetes.version()?),
