@@ -140,6 +140,7 @@ async fn set_quota(site: &Site, keys: &Keys, host: &Host, quota: u64) -> Result<
             &format!("warning: its agent may report {path} as edited: {error}"),
         );
     }
+    session.run(include_str!("full_etcd.sh"), &[], &[]).await?;
     Ok(())
 }
 
