@@ -6,9 +6,9 @@ RUN apt-get update \
         ca-certificates libprotobuf-dev make musl-tools protobuf-compiler \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /seedbed
-# For `seedbed --version`: the hash and the time of the commit, as build.rs writes them.
+# For `seedbed --version`: the hash and the time of the commit, as build/commit.sh prints them.
 ARG SEEDBED_COMMIT
-COPY Cargo.toml Cargo.lock build.rs rust-toolchain.toml ./
+COPY Cargo.toml Cargo.lock rust-toolchain.toml ./
 COPY .cargo .cargo
 COPY src src
 COPY crates crates

@@ -41,5 +41,6 @@ export "CC_${platform//-/_}=musl-gcc"
 [ ${#flags[@]} = 0 ] || export "CFLAGS_${platform//-/_}=${flags[*]}"
 # Keep paths of the build machine out of the binary: they are private, and differ between machines.
 export RUSTFLAGS="--remap-path-prefix=$PWD=/seedbed --remap-path-prefix=${CARGO_HOME:-$HOME/.cargo}=/cargo"
-cargo build --locked --profile "$profile" --target "$platform" --package "$package" --bin "$name"
+SEEDBED_COMMIT=${SEEDBED_COMMIT:-$(build/commit.sh 2>/dev/null || true)} \
+    cargo build --locked --profile "$profile" --target "$platform" --package "$package" --bin "$name"
 install -D -C "$target/$platform/$profile/$name" "$target/release/$name"

@@ -14,65 +14,10 @@
 //! registry, so use a `git` or `path` dependency, such as `seedbed-api = { path = "../seedbed/src/crd" }`. As in Kubernetes,
 //! the API gains optional fields, reasons and events, so end struct literals with `..Default::default()`, and matches with `_`.
 //!
-//! The other modules are the parts of the `seedbed` program, and are public for its tests. What a release has offered in them
+//! The other modules come from the crates of the `seedbed` program, and are public for its tests. What a release has offered in them
 //! keeps compiling, but they are not designed for reuse. `ARCHITECTURE.md` describes them all. Items that this documentation
 //! hides are either paths of earlier releases, or internal and free to change.
-#![cfg_attr(
-    test,
-    allow(
-        clippy::disallowed_methods,
-        clippy::large_futures,
-        clippy::print_stderr,
-        clippy::print_stdout,
-        clippy::too_many_lines,
-        clippy::unwrap_used,
-        reason = "a test fails by panicking, and reads best in one piece"
-    )
-)]
 
-#[doc(hidden)]
-pub mod backup;
-mod builtin;
-#[doc(hidden)]
-pub mod capsule;
-pub mod cli;
-#[doc(hidden)]
-pub mod context;
-pub mod controllers;
-#[doc(hidden)]
-pub mod deliver;
-pub mod etcd;
-pub mod kube_ext;
-#[cfg(test)]
-#[path = "../tests/support/minimal.rs"]
-mod minimal;
-// Test support that unit tests share with `tests/` refers to this crate by name.
-#[cfg(test)]
-extern crate self as seedbed;
-pub mod operator;
-mod ops;
-#[doc(hidden)]
-pub mod own_image;
-mod report;
-pub mod runtime;
-#[cfg(test)]
-mod tests;
-#[cfg(target_os = "linux")]
-mod virtual_ip;
-pub mod workload;
+mod compat;
 
-#[doc(inline)]
-pub use seedbed_agent as agent;
-use seedbed_core::json_text;
-#[doc(inline)]
-pub use seedbed_core::{
-    bounds, conditions, crd, domain, machine, machine_config, manifests, membership, objects, pki,
-    resolve, rollout, tokens, versions, yaml,
-};
-
-// Paths that earlier releases had.
-#[doc(hidden)]
-pub mod target {
-    pub use crate::objects::names::ANNOTATION_DRAIN_STARTED as DRAIN_STARTED;
-    pub use crate::workload::{ApplyProblem as Problem, *};
-}
+pub use self::compat::*;

@@ -22,19 +22,23 @@ export CARGO_TARGET_DIR
 
 # The tool does not follow re-exports into other crates. So this turns the crates in the current folder into modules of `seedbed`.
 join_crates() {
-    local crate module dependencies
-    dependencies=$(sed -n '/^\[dependencies\]/,/^$/p' Cargo.toml src/crd/Cargo.toml crates/*/Cargo.toml |
-        awk '/ = / && !/^seedbed/ && !seen[$1]++')
-    sed -i -E '/^\[((dev-)?dependencies|\[test\])\]/,/^$/d; /^(default-)?members = /d' Cargo.toml
+    local manifest manifests=(src/*/Cargo.toml crates/*/Cargo.toml) folder module modules=() dependencies
+    # Of several lines for one dependency, the longest has the most features.
+    dependencies=$(sed -sn '/^\[\(target\..*\)\?dependencies\]/,/^$/p' Cargo.toml "${manifests[@]}" |
+        awk '/ = / && !/^seedbed/ && length > length(line[$1]) { line[$1] = $0 } END { for (name in line) print line[name] }')
+    sed -i -E '/^\[((dev-|target\..*)?dependencies|\[test\])\]/,/^$/d; /^(default-)?members = /d' Cargo.toml
     printf '\n[dependencies]\n%s\n' "$dependencies" >>Cargo.toml
-    for crate in api:src/crd core:crates/core/src agent:crates/agent/src; do
-        module=seedbed_${crate%:*}
-        mv "${crate#*:}" "src/$module"
+    for manifest in "${manifests[@]}"; do
+        module=$(sed -n '0,/^name = / s/^name = "seedbed-\(.*\)"$/seedbed_\1/p' "$manifest")
+        folder=${manifest%/*}
+        [ ! -d "$folder/src" ] || folder+=/src
+        mv "$folder" "src/$module"
         [ -e "src/$module/mod.rs" ] || mv "src/$module/lib.rs" "src/$module/mod.rs"
         find "src/$module" -name '*.rs' -exec sed -i "s/\bcrate::/$module::/g" {} +
+        modules+=("$module")
     done
-    find src -name '*.rs' -exec sed -i -E 's/\bseedbed_(api|core|agent)\b/crate::&/g' {} +
-    printf 'pub mod seedbed_%s;\n' api core agent >>src/lib.rs
+    find src -name '*.rs' -exec sed -i -E "s/\\b($(IFS='|' && echo "${modules[*]}"))\\b/crate::&/g" {} +
+    printf 'pub mod %s;\n' "${modules[@]}" >>src/lib.rs
 }
 
 # JSON output is unstable. Only rustdoc gets the variable that allows it, or Cargo would compile all dependencies again.
@@ -44,14 +48,14 @@ chmod +x "$work/rustdoc"
 describe() ( # name of a copy in $work
     cd "$work/$1"
     [ ! -d crates ] || join_crates
-    RUSTDOC=$work/rustdoc cargo rustdoc --quiet --lib --features kube/derive -- -Z unstable-options --output-format json \
+    SEEDBED_COMMIT=unknown RUSTDOC=$work/rustdoc cargo rustdoc --quiet --lib --features kube/derive -- -Z unstable-options --output-format json \
         --document-private-items --document-hidden-items --cap-lints allow
     mv "$CARGO_TARGET_DIR/doc/seedbed.json" "$work/$1.json"
 )
 
 mkdir "$work/baseline" "$work/current"
 git archive "$baseline" | tar -x -C "$work/baseline"
-cp -r .cargo build.rs Cargo.{toml,lock} rust-toolchain.toml crates src "$work/current"
+cp -r .cargo Cargo.{toml,lock} rust-toolchain.toml crates src "$work/current"
 describe baseline
 describe current
 "$root/bin/cargo-semver-checks" semver-checks --release-type minor --color never \

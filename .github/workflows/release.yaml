@@ -26,7 +26,7 @@ jobs:
       - run: git config --global --add safe.directory "$PWD"
       - run: apt-get update && apt-get install --yes --no-install-recommends jq libprotobuf-dev musl-tools protobuf-compiler skopeo umoci
       - run: make dist IMAGE="$REGISTRY/seedbed"
-      - run: target/release/seedbed --version | grep -F "(commit $(git rev-parse --short=8 HEAD)"
+      - run: target/release/seedbed --version | grep -F "(commit $(build/commit.sh))"
       - run: build/check-defaults.sh target/release/seedbed
       - uses: actions/upload-artifact@v4
         with: {name: "${{ matrix.runner }}", path: target/dist}

@@ -10,22 +10,22 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::ListParams;
 use kube::core::PartialObjectMeta;
 use kube::{Api, Client, Resource, ResourceExt};
+use seedbed_clients::dialer::Dialer;
+use seedbed_clients::kube_ext::answer_budget::{HELD, Share, Taken};
+use seedbed_clients::kube_ext::events::Events;
+use seedbed_clients::kube_ext::guarded::{Guarded, OBJECTS_PER_PAGE};
+use seedbed_clients::kube_ext::read::get_opt;
+use seedbed_clients::runtime::clock::Clock;
+use seedbed_clients::runtime::lease::Leadership;
+use seedbed_clients::runtime::metrics::Metrics;
+use seedbed_core::crd::NodePool;
 use serde::de::DeserializeOwned;
 
-use super::dialer::Dialer;
 use super::error::Error;
 use super::known_pools::KnownPools;
 use super::load::Load;
 use super::secret_index::SecretIndexes;
 use super::workload_cache::WorkloadCache;
-use crate::crd::NodePool;
-use crate::kube_ext::answer_budget::{HELD, Share, Taken};
-use crate::kube_ext::events::Events;
-use crate::kube_ext::guarded::{Guarded, OBJECTS_PER_PAGE};
-use crate::kube_ext::read::get_opt;
-use crate::runtime::clock::Clock;
-use crate::runtime::lease::Leadership;
-use crate::runtime::metrics::Metrics;
 
 /// What all reconciles share.
 pub struct Context {

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::kube_ext::answer_budget::BudgetSpent;
-use crate::runtime::backoff::LONGEST;
+use seedbed_clients::kube_ext::answer_budget::BudgetSpent;
+use seedbed_clients::runtime::backoff::LONGEST;
 
 /// Longest pause while the operator lacks a permission, so that granting it takes effect within a minute.
 const LONGEST_WITHOUT_RIGHTS: Duration = Duration::from_secs(60);
@@ -27,7 +27,7 @@ pub enum Error {
     Deadline(Duration),
     /// A key or certificate could not be made.
     #[error("issuing a certificate: {0}")]
-    Issue(#[from] crate::pki::issue::IssueError),
+    Issue(#[from] seedbed_core::pki::issue::IssueError),
     /// A blocking task ended without a result.
     #[error("a background task ended early: {0}")]
     Task(#[from] tokio::task::JoinError),
@@ -59,7 +59,7 @@ pub enum Error {
     TooManySecrets {
         /// Label selector that the Secrets match.
         label: String,
-        /// Maximum number of Secrets read for one object ([`Bound::LabelledSecrets`](crate::bounds::Bound)).
+        /// Maximum number of Secrets read for one object ([`Bound::LabelledSecrets`](seedbed_core::bounds::Bound)).
         limit: usize,
     },
     /// The CustomResourceDefinition lacks a field of the status.
@@ -188,8 +188,9 @@ impl ErrorClass {
 
 #[cfg(test)]
 mod tests {
+    use seedbed_clients::runtime::backoff::Backoff;
+
     use super::*;
-    use crate::runtime::backoff::Backoff;
 
     /// Otherwise, after a restart of the seed's API server, each of two dependent objects waits for a minute.
     #[test]

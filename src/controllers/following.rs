@@ -5,19 +5,19 @@ use k8s_openapi::api::core::v1::Node;
 use kube::api::ListParams;
 use kube::core::PartialObjectMeta;
 use kube::{Api, Client, ResourceExt};
+use seedbed_clients::kube_ext::call::reason;
+use seedbed_clients::kube_ext::guarded::Guarded;
+use seedbed_clients::workload::pages::pages;
+use seedbed_core::bounds::Bound;
+use seedbed_core::crd::{ControlPlane, FollowingStatus, NodePool, RolloutPhase, RolloutStrategy};
+use seedbed_core::domain::{HostPort, sha256_hex, untrusted};
+use seedbed_core::machine::{Account, Accounts};
+use seedbed_core::objects::names;
+use seedbed_core::resolve::control_plane::endpoint::Endpoints;
 use serde_json::json;
 
 use super::context::Context;
 use super::machines::status::short_list;
-use crate::bounds::Bound;
-use crate::crd::{ControlPlane, FollowingStatus, NodePool, RolloutPhase, RolloutStrategy};
-use crate::domain::{HostPort, sha256_hex, untrusted};
-use crate::kube_ext::call::reason;
-use crate::kube_ext::guarded::Guarded;
-use crate::machine::{Account, Accounts};
-use crate::objects::names;
-use crate::resolve::control_plane::endpoint::Endpoints;
-use crate::workload::pages::pages;
 
 /// All that a machine lacks whose turn has not come yet.
 pub const NEW_FILES: &str = "waiting for its new files";

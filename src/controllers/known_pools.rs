@@ -5,9 +5,8 @@ use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::{Mutex, PoisonError};
 
 use kube::ResourceExt;
-
-use crate::crd::NodePool;
-use crate::kube_ext::guarded::Guarded;
+use seedbed_clients::kube_ext::guarded::Guarded;
+use seedbed_core::crd::NodePool;
 
 /// Deleted pools that are remembered per namespace. The deletion of an older one counts as not seen.
 const REMEMBERED: usize = 1024;

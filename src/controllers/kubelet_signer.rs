@@ -4,17 +4,17 @@
 use std::time::Duration;
 
 use kube::{Client, ResourceExt};
+use seedbed_clients::kube_ext::call::CallError;
+use seedbed_clients::workload::put_certificate;
+use seedbed_core::domain::{ControlPlane, parse_go_duration};
+use seedbed_core::pki::Ca;
+use seedbed_core::pki::issue::certify;
+use seedbed_core::pki::state::FoundCa;
+use seedbed_core::tokens::request::Request;
+use seedbed_core::tokens::signing::{self, Approved, SIGNING_DURATION};
 
 use super::context::Context;
 use super::error::Stop;
-use crate::domain::{ControlPlane, parse_go_duration};
-use crate::kube_ext::call::CallError;
-use crate::pki::Ca;
-use crate::pki::issue::certify;
-use crate::pki::state::FoundCa;
-use crate::tokens::request::Request;
-use crate::tokens::signing::{self, Approved, SIGNING_DURATION};
-use crate::workload::put_certificate;
 
 /// Signs `approved` requests in the workload cluster that `client` reaches. `object` is in the namespace of its ControlPlane.
 /// If the key of the CA is not in the seed either, somebody else has to sign.
@@ -79,13 +79,13 @@ mod tests {
     use std::sync::Arc;
     use std::sync::atomic::{AtomicUsize, Ordering};
 
+    use seedbed_clients::fixture::served;
+    use seedbed_core::crd::Arg;
+    use seedbed_core::pki::fixture;
+    use seedbed_core::tokens::request::fixture::of_kubelet;
     use serde_json::json;
 
     use super::*;
-    use crate::crd::Arg;
-    use crate::kube_ext::fixture::served;
-    use crate::pki::fixture;
-    use crate::tokens::request::fixture::of_kubelet;
 
     #[tokio::test]
     async fn a_request_without_room_for_its_certificate_holds_up_no_other() {

@@ -213,7 +213,7 @@ mod tests {
     fn endless_work_keeps_nobody_else_waiting() {
         let (release, ended) = mpsc::channel();
         let (ended, begun) = (Arc::new(Mutex::new(ended)), Arc::default());
-        let executor = crate::runtime::executor().unwrap();
+        let executor = seedbed_clients::runtime::executor().unwrap();
         executor.block_on(async {
             let load = Arc::new(Load::default());
             for _ in 0..8 {

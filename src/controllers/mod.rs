@@ -1,6 +1,6 @@
 //! One controller per kind, each with the same five stages: observe, resolve, plan, act, status.
 //!
-//! Decides what an object needs now, and does it. `observe`, `act` and `status` do IO; `plan` and [`crate::resolve`] are pure.
+//! Decides what an object needs now, and does it. `observe`, `act` and `status` do IO; `plan` and [`seedbed_core::resolve`] are pure.
 //! No decision about members, tokens or CAs is based on a cache.
 //!
 //! Besides a folder per kind, there is:
@@ -11,19 +11,31 @@
 //!   a deletion), `write_status` and `unreadable` (status).
 //! - What saves requests and rendering: `secret_index`, `unchanged`, `workload_cache`. The `memory` of each kind
 //!   has what is remembered of an object.
-//! - Machines: `machines` (the driver that probes and changes them), `dialer` (every connection to them).
+//! - Machines: `machines` (the driver that probes and changes them).
 //! - Beside the reconciles of an EtcdCluster: `backups`, which also defragments its members.
 //! - Workload clusters: `kubelet_signer` (signs for kubelets), `known_pools`, `own_certificates`.
-//! - What all reconciles share: `context`.
+//! - What all reconciles share: `context`. What commands may use, too: `planners`.
+#![cfg_attr(
+    test,
+    allow(
+        clippy::disallowed_methods,
+        clippy::large_futures,
+        clippy::print_stderr,
+        clippy::print_stdout,
+        clippy::too_many_lines,
+        clippy::unwrap_used,
+        reason = "a test fails by panicking, and reads best in one piece"
+    )
+)]
 
-pub(crate) mod backups;
-mod capsule;
+mod backups;
+#[cfg(test)]
+mod bound_tests;
 pub mod context;
 pub mod control_plane;
-mod dialer;
 pub mod error;
 pub mod etcd_cluster;
-pub(crate) mod etcd_restore;
+mod etcd_restore;
 mod fair_limit;
 mod following;
 mod kept;
@@ -33,17 +45,22 @@ mod load;
 mod machine_secrets;
 mod machines;
 mod memory;
+#[cfg(test)]
+#[path = "../../tests/support/minimal.rs"]
+mod minimal;
 pub mod node_pool;
 mod node_steps;
 mod own_certificates;
-pub(crate) mod owned_secrets;
+mod owned_secrets;
+#[doc(hidden)]
+pub mod planners;
 mod published_spec;
-pub(crate) mod references;
+mod references;
 mod relations;
 mod requeue;
 mod run;
 mod secret_index;
-pub(crate) mod self_hosted;
+mod self_hosted;
 mod triggers;
 mod unchanged;
 mod unreadable;
@@ -51,34 +68,16 @@ mod watches;
 mod workload_cache;
 mod write_status;
 
-// For scenarios, and no part of the API.
 #[doc(hidden)]
-pub(crate) use self::dialer::Network;
-pub use dialer::{Dialer, Server};
+pub use backups::first_aid;
 pub use run::run;
+// For scenarios, and no part of the API.
 #[doc(hidden)]
 pub use run::stepped::Stepped;
 
-// For the table of bounds.
+// Test support that unit tests share with `tests/` names the pure modules as `seedbed` does.
 #[cfg(test)]
-pub(crate) use self::{
-    machines::agents::tests::of_a_silent_agent, machines::served::tests::of_a_silent_port,
-    machines::shortened, run::tests::endless, secret_index::tests::are_indexed,
-};
+extern crate seedbed_core as seedbed;
 
 /// Field manager of everything that the controllers apply in the seed.
 pub const FIELD_MANAGER: &str = "seedbed";
-
-// Paths that earlier releases had.
-#[doc(hidden)]
-pub use crate::conditions;
-#[doc(hidden)]
-pub mod fields {
-    pub use crate::domain::{CERTIFICATES_PATH, Problem, ProblemReason, show, spread};
-    pub use crate::resolve::fields::{ReferencedData as Contents, *};
-}
-#[doc(hidden)]
-pub mod names {
-    pub use crate::domain::{client_url, peer_url};
-    pub use crate::objects::names::*;
-}

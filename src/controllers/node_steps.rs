@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use futures::stream::{self, StreamExt};
-
-use crate::runtime::clock::Clock;
+use seedbed_clients::runtime::clock::Clock;
 
 /// Deadline of all steps together, which leaves the reconcile time to write its status.
 const DEADLINE: Duration = Duration::from_secs(20);

@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, ResourceExt};
+use seedbed_clients::kube_ext::read::get_opt;
+use seedbed_core::crd::KeyAlgorithm;
+use seedbed_core::domain::NodeName;
+use seedbed_core::pki::inventory::{OperatorIdentity, operator_client};
+use seedbed_core::pki::state::{self, FoundCa};
+use seedbed_core::pki::{Ca, CertSpec, KeyPair, is_valid_at, issue, secret_names};
 
 use super::context::Context;
 use super::error::{Error, Stop};
-use crate::crd::KeyAlgorithm;
-use crate::domain::NodeName;
-use crate::kube_ext::read::get_opt;
-use crate::pki::inventory::{OperatorIdentity, operator_client};
-use crate::pki::state::{self, FoundCa};
-use crate::pki::{Ca, CertSpec, KeyPair, is_valid_at, issue, secret_names};
 
 /// Validity of the client certificates that the operator issues without storing them. They are backdated by as much.
 const OWN_VALIDITY: Duration = Duration::from_secs(24 * 3600);
@@ -106,10 +106,10 @@ impl Context {
 #[cfg(test)]
 pub(crate) mod tests {
     use jiff::SignedDuration;
+    use seedbed_clients::runtime::clock::Clock;
 
     use super::*;
-    use crate::controllers::context::tests::alone;
-    use crate::runtime::clock::Clock;
+    use crate::context::tests::alone;
 
     /// A CA that was issued 1000 hours ago.
     pub fn old_ca(ca: Ca, clock: &Clock) -> KeyPair {

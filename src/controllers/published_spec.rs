@@ -10,6 +10,18 @@ use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::core::object::HasSpec;
 use kube::{Resource, ResourceExt};
+use seedbed_clients::kube_ext::owner::{controller_reference, is_controlled_by};
+use seedbed_core::crd::{
+    ControlPlane, ControlPlaneSpec, ControlPlaneStatus, MachineStatus, NodePool, PublishedVersions,
+    Rollout, RolloutApproval, RolloutPhase, RolloutStatus, RolloutStrategy,
+};
+use seedbed_core::domain::{Problem, ProblemReason};
+use seedbed_core::json_text;
+use seedbed_core::objects::names;
+use seedbed_core::objects::secrets::{in_place, owned_secret};
+use seedbed_core::pki::state::SecretData;
+use seedbed_core::resolve::fields::{Content, ContentKind, ContentRef, ReferencedData};
+use seedbed_core::rollout::approved;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
@@ -17,18 +29,6 @@ use zeroize::Zeroizing;
 use super::context::Context;
 use super::error::Error;
 use super::owned_secrets::{OwnedSecrets, owner_reference};
-use crate::crd::{
-    ControlPlane, ControlPlaneSpec, ControlPlaneStatus, MachineStatus, NodePool, PublishedVersions,
-    Rollout, RolloutApproval, RolloutPhase, RolloutStatus, RolloutStrategy,
-};
-use crate::domain::{Problem, ProblemReason};
-use crate::json_text;
-use crate::kube_ext::owner::{controller_reference, is_controlled_by};
-use crate::objects::names;
-use crate::objects::secrets::{in_place, owned_secret};
-use crate::pki::state::SecretData;
-use crate::resolve::fields::{Content, ContentKind, ContentRef, ReferencedData};
-use crate::rollout::approved;
 
 /// Key of the spec that machine configs were last rendered from.
 const PUBLISHED: &str = "published";
@@ -371,10 +371,10 @@ pub async fn store<K: Resource<DynamicType = ()>>(
 
 #[cfg(test)]
 mod tests {
+    use seedbed_core::crd::ControlPlane;
     use serde_json::json;
 
     use super::*;
-    use crate::crd::ControlPlane;
     use crate::minimal;
 
     fn object(generation: i64) -> ControlPlane {

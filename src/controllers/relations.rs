@@ -4,11 +4,10 @@ use std::sync::Arc;
 
 use kube::runtime::reflector;
 use kube::{Resource, ResourceExt};
-
-use crate::crd::{ControlPlane, EtcdCluster};
-use crate::kube_ext::guarded::Guarded;
-use crate::kube_ext::owner::controller_of;
-use crate::objects::etcd_cluster::owner_in;
+use seedbed_clients::kube_ext::guarded::Guarded;
+use seedbed_clients::kube_ext::owner::controller_of;
+use seedbed_core::crd::{ControlPlane, EtcdCluster};
+use seedbed_core::objects::etcd_cluster::owner_in;
 
 /// The ControlPlanes that store their state in an EtcdCluster: the one that owns it, or those that refer to it.
 pub fn of_etcd_cluster(

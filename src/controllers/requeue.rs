@@ -3,7 +3,7 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use crate::domain::{Problem, ProblemReason};
+use seedbed_core::domain::{Problem, ProblemReason};
 
 /// Longest pause.
 const LONGEST: Duration = Duration::from_secs(30);

@@ -16,6 +16,11 @@ use kube::runtime::controller::{Action, Config, ReconcileRequest, applier, trigg
 use kube::runtime::watcher::{self, Event};
 use kube::runtime::{WatchStreamExt, reflector};
 use kube::{Api, Resource, ResourceExt};
+use seedbed_clients::kube_ext::guarded::{Guarded, within_budget};
+use seedbed_clients::runtime::backoff::Backoff;
+use seedbed_clients::runtime::metrics::{ObjectGauge, Sample};
+use seedbed_core::bounds::Bound;
+use seedbed_core::crd::{ControlPlane, EtcdCluster, EtcdRestore, NodePool};
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -27,12 +32,7 @@ use super::memory::{Known, Memories};
 use super::triggers::{self, Triggers, of_control_planes, of_etcd_clusters, of_node_pools};
 use super::watches::{changed, every, stored, watched};
 use super::{control_plane, etcd_cluster, etcd_restore, node_pool, unreadable};
-use crate::bounds::Bound;
-use crate::controllers::fair_limit::{FairLimit, Permit, Priority, PriorityGate};
-use crate::crd::{ControlPlane, EtcdCluster, EtcdRestore, NodePool};
-use crate::kube_ext::guarded::{Guarded, within_budget};
-use crate::runtime::backoff::Backoff;
-use crate::runtime::metrics::{ObjectGauge, Sample};
+use crate::fair_limit::{FairLimit, Permit, Priority, PriorityGate};
 
 /// How long a controller pauses after polling its reconciles, per reconcile that runs or waits for its permit.
 const PAUSE_PER_RECONCILE: Duration = Duration::from_micros(50);

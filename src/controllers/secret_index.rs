@@ -12,11 +12,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::core::PartialObjectMeta;
 use kube::runtime::watcher::Event;
 use kube::{Resource, ResourceExt};
-
-use crate::bounds::Bound;
-use crate::kube_ext::owner::{controller_of, is_controlled_by_uid};
-use crate::objects::marks::{Mark, marked};
-use crate::objects::names;
+use seedbed_clients::kube_ext::owner::{controller_of, is_controlled_by_uid};
+use seedbed_core::bounds::Bound;
+use seedbed_core::objects::marks::{Mark, marked};
+use seedbed_core::objects::names;
 
 /// The index of one watch, for every watched namespace. The watch selects Secrets by label; their controller
 /// reference says which object they belong to.

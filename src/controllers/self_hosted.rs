@@ -9,24 +9,18 @@ use std::sync::atomic::Ordering;
 use kube::api::{ListParams, Patch, PatchParams};
 use kube::core::PartialObjectMeta;
 use kube::{Api, Client, ResourceExt};
+use seedbed_clients::kube_ext::call::{CallError, send, within};
+use seedbed_clients::kube_ext::read::get_opt;
+use seedbed_clients::workload::client::CALL_DEADLINE;
+use seedbed_core::crd::{ControlPlane, EtcdCluster};
+use seedbed_core::machine::restore::Staging;
+use seedbed_core::objects::hold::Hold;
+use seedbed_core::objects::names;
 use serde_json::json;
 
 use super::context::Context;
 use super::error::Error;
 use super::etcd_cluster::serving_clusters;
-use crate::crd::{ControlPlane, EtcdCluster};
-use crate::kube_ext::call::{CallError, send, within};
-use crate::kube_ext::read::get_opt;
-use crate::machine::restore::Staging;
-use crate::objects::hold::Hold;
-use crate::objects::names;
-use crate::workload::client::CALL_DEADLINE;
-
-/// Whether the operator runs in the cluster of this control plane.
-pub(crate) fn is_self_hosted(object: &ControlPlane) -> bool {
-    let status = object.status.as_ref();
-    status.is_some_and(|status| status.self_hosted == Some(true))
-}
 
 /// The fence inside. Asks etcd until it has answered with the recorded ID once: a restore ends this process with its lease.
 pub(super) async fn restored(
@@ -34,7 +28,7 @@ pub(super) async fn restored(
     context: &Context,
 ) -> Result<Option<Hold>, Error> {
     let is_known = &context.workloads.knows_own_etcd;
-    let is_at_risk = is_self_hosted(object) && object.spec.has_stacked_etcd();
+    let is_at_risk = object.is_self_hosted() && object.spec.has_stacked_etcd();
     if !is_at_risk || is_known.load(Ordering::Relaxed) {
         return Ok(None);
     }
@@ -77,7 +71,7 @@ async fn is_bumped(etcd: &EtcdCluster, api: &Api<EtcdCluster>) -> Result<bool, E
 pub(super) async fn hold_inner(object: &ControlPlane, workload: &Client) -> Result<(), CallError> {
     let namespace = object.annotations().get(names::ANNOTATION_HOSTED_IN);
     let is_name = |name: &&String| name.bytes().all(|c| c.is_ascii_alphanumeric() || c == b'-');
-    let Some(namespace) = namespace.filter(|it| is_name(it) && !is_self_hosted(object)) else {
+    let Some(namespace) = namespace.filter(|it| is_name(it) && !object.is_self_hosted()) else {
         return Ok(());
     };
     let api = Api::<PartialObjectMeta<ControlPlane>>::namespaced(workload.clone(), namespace);

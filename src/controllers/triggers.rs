@@ -13,14 +13,14 @@ use kube::runtime::controller::{ReconcileRequest, trigger_owners, trigger_with};
 use kube::runtime::reflector::{ObjectRef, Store};
 use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Api, Resource, ResourceExt};
+use seedbed_clients::kube_ext::guarded::Guarded;
+use seedbed_core::crd::{ControlPlane, EtcdCluster, NodePool};
+use seedbed_core::objects::names;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::context::Context;
 use super::relations;
 use super::watches::{deleted_node_pools, every, secrets, watched};
-use crate::crd::{ControlPlane, EtcdCluster, NodePool};
-use crate::kube_ext::guarded::Guarded;
-use crate::objects::names;
 
 /// Requests to reconcile objects of one kind, from one watch.
 pub type Trigger<K> = BoxStream<'static, watcher::Result<ReconcileRequest<Guarded<K>>>>;

@@ -7,17 +7,17 @@ use futures::TryStreamExt as _;
 use k8s_openapi::api::core::v1::Secret;
 use kube::core::PartialObjectMeta;
 use kube::{Api, ResourceExt};
+use seedbed_clients::kube_ext::owner::is_controlled_by_uid;
+use seedbed_clients::kube_ext::read::get_each;
+use seedbed_core::crd::EtcdCluster;
+use seedbed_core::resolve::fields::ReferencedData;
 use sha2::{Digest as _, Sha256};
 
 use super::context::Context;
 use super::error::Error;
-use crate::controllers::owned_secrets::metadata;
-use crate::controllers::references::digest;
-use crate::controllers::secret_index::{SecretIndex, Version, version};
-use crate::crd::EtcdCluster;
-use crate::kube_ext::owner::is_controlled_by_uid;
-use crate::kube_ext::read::get_each;
-use crate::resolve::fields::ReferencedData;
+use crate::owned_secrets::metadata;
+use crate::references::digest;
+use crate::secret_index::{SecretIndex, Version, version};
 
 /// After this time everything is read again regardless, because certificates age.
 pub const PERIOD: Duration = Duration::from_secs(600);
@@ -132,15 +132,15 @@ fn hash_of_objects(
 
 #[cfg(test)]
 mod tests {
+    use seedbed_clients::runtime::clock::Clock;
+    use seedbed_core::crd::ControlPlane;
+    use seedbed_core::resolve::fields::{Content, ContentKind, ContentRef};
     use serde_json::{Value, json};
     use zeroize::Zeroizing;
 
     use super::*;
-    use crate::controllers::context::tests::alone;
-    use crate::crd::ControlPlane;
+    use crate::context::tests::alone;
     use crate::minimal;
-    use crate::resolve::fields::{Content, ContentKind, ContentRef};
-    use crate::runtime::clock::Clock;
 
     fn versions(world: &Value) -> Fingerprint {
         let object: ControlPlane = minimal::control_plane(json!({"metadata": {

@@ -3,13 +3,13 @@
 use kube::api::{Patch, PatchParams};
 use kube::core::Request;
 use kube::{Resource, ResourceExt};
+use seedbed_clients::kube_ext::guarded::{Guarded, Unreadable};
+use seedbed_core::conditions::{Conditions, READY, RECONCILING, Reason, STALLED};
 use serde_json::json;
 
 use super::context::Context;
 use super::error::Error;
 use super::write_status::count_conditions;
-use crate::conditions::{Conditions, READY, RECONCILING, Reason, STALLED};
-use crate::kube_ext::guarded::{Guarded, Unreadable};
 
 /// Reports in the conditions that an object cannot be read. The rest of its status stays as it is, because it may hold records
 /// such as a ledger. The response is not parsed: it is the same object.

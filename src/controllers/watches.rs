@@ -15,12 +15,12 @@ use kube::runtime::utils::Backoff;
 use kube::runtime::watcher::{self, Event, watcher};
 use kube::runtime::{Predicate, PredicateConfig, predicates};
 use kube::{Resource, ResourceExt};
+use seedbed_clients::kube_ext::guarded::{Guarded, OBJECTS_PER_PAGE};
+use seedbed_core::crd::NodePool;
 use serde::de::DeserializeOwned;
 
 use super::context::Context;
 use super::secret_index::{SecretIndex, SecretIndexes};
-use crate::crd::NodePool;
-use crate::kube_ext::guarded::{Guarded, OBJECTS_PER_PAGE};
 
 /// Selects every object of a kind. Watch them as [`Guarded`]: even their metadata may be nested too
 /// deep to parse, in the managed fields.
@@ -192,10 +192,10 @@ mod tests {
     use kube::Client;
     use kube::client::Body;
     use kube::runtime::reflector;
+    use seedbed_clients::runtime::clock::Clock;
 
     use super::*;
-    use crate::controllers::context::tests::over;
-    use crate::runtime::clock::Clock;
+    use crate::context::tests::over;
 
     fn object(name: &str) -> ConfigMap {
         let mut object = ConfigMap::default();

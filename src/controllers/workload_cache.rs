@@ -10,15 +10,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use kube::{Client, ResourceExt};
+use seedbed_clients::dialer::{Dialer, Network};
+use seedbed_clients::runtime::clock::Clock;
+use seedbed_clients::workload::Resume;
+use seedbed_core::crd::ControlPlane;
+use seedbed_core::domain::sha256_hex;
+use seedbed_core::pki::KeyPair;
+use seedbed_core::tokens::request::Request;
 
-use crate::controllers::dialer::{Dialer, Network};
-use crate::controllers::memory::Expiring;
-use crate::crd::ControlPlane;
-use crate::domain::sha256_hex;
-use crate::pki::KeyPair;
-use crate::runtime::clock::Clock;
-use crate::tokens::request::Request;
-use crate::workload::Resume;
+use crate::memory::Expiring;
 
 /// How long an API server counts as ready without being asked again, unless a call fails.
 const READY_PERIOD: Duration = Duration::from_secs(5);

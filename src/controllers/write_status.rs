@@ -8,6 +8,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use kube::Resource;
 use kube::api::PostParams;
 use kube::core::Request;
+use seedbed_clients::kube_ext::events::EventSpec;
+use seedbed_core::bounds::Bound;
+use seedbed_core::conditions::metric_labels;
+use seedbed_core::domain::untrusted;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -15,10 +19,6 @@ use serde_json::json;
 use super::FIELD_MANAGER;
 use super::context::Context;
 use super::error::{Error, ErrorClass};
-use crate::bounds::Bound;
-use crate::conditions::metric_labels;
-use crate::domain::untrusted;
-use crate::kube_ext::events::EventSpec;
 
 /// Precondition of a write, which otherwise is a conflict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -139,14 +139,14 @@ fn refused<K: Resource<DynamicType = ()>>(error: kube::Error) -> Error {
 #[cfg(test)]
 mod tests {
     use jiff::Timestamp;
+    use seedbed_clients::fixture::served;
+    use seedbed_clients::runtime::clock::Clock;
+    use seedbed_core::crd::ControlPlane;
+    use seedbed_core::crd::ControlPlaneStatus;
 
     use super::*;
-    use crate::controllers::context::tests::over;
-    use crate::crd::ControlPlane;
-    use crate::crd::ControlPlaneStatus;
-    use crate::kube_ext::fixture::served;
+    use crate::context::tests::over;
     use crate::minimal;
-    use crate::runtime::clock::Clock;
 
     /// An upgrade of only the image leaves the CustomResourceDefinitions of the earlier release.
     #[tokio::test]

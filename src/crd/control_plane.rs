@@ -247,6 +247,15 @@ pub struct Network {
     pub dns_domain: Option<String>,
 }
 
+impl ControlPlane {
+    /// Whether the operator runs in the cluster of this control plane.
+    #[doc(hidden)]
+    pub fn is_self_hosted(&self) -> bool {
+        let status = self.status.as_ref();
+        status.is_some_and(|status| status.self_hosted == Some(true))
+    }
+}
+
 impl ControlPlaneSpec {
     /// `rollout.reboot`.
     pub fn reboot(&self) -> Option<&super::RolloutReboot> {

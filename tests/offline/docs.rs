@@ -105,10 +105,17 @@ fn every_module_is_listed_and_every_listed_module_exists() {
     let listed = rows.filter_map(|row| row.split('`').next());
     let module = |path: &str| path.trim_end_matches('/').replace(".rs", "");
     let listed: BTreeSet<String> = listed.map(module).collect();
-    let mut modules = BTreeSet::from(["crates/agent".to_owned()]);
-    for folder in ["src", "crates/core/src"] {
+    let mut modules =
+        BTreeSet::from(["crates/agent", "crates/diagnosis", "crates/operator"].map(str::to_owned));
+    for folder in [
+        "src",
+        "crates/clients/src",
+        "crates/commands/src",
+        "crates/core/src",
+    ] {
         let names = names(folder).into_iter().map(|name| module(&name));
-        let names = names.filter(|name| !["lib", "main", "tests"].contains(&name.as_str()));
+        let names =
+            names.filter(|name| !["fixture", "lib", "main", "tests"].contains(&name.as_str()));
         modules.extend(names.map(|name| format!("{folder}/{name}")));
     }
     assert_eq!(listed, modules);

@@ -30,10 +30,11 @@ pub fn rust_files(folder: &str) -> Vec<(String, String)> {
     files
 }
 
-/// The names of all packages that one of ours is built from.
-fn dependencies(package: &str) -> BTreeSet<String> {
+/// The names of the packages that one of ours is built from, down to this `depth`.
+fn dependencies(package: &str, depth: u8) -> BTreeSet<String> {
     let mut tree = Command::new(env!("CARGO"));
     tree.args(["tree", "--locked", "--edges=normal", "--prefix=none"]);
+    tree.arg(format!("--depth={depth}"));
     let tree = tree.args(["--package", package]).current_dir(root());
     let tree = tree.output().unwrap();
     let errors = String::from_utf8_lossy(&tree.stderr);
@@ -43,15 +44,22 @@ fn dependencies(package: &str) -> BTreeSet<String> {
     names.map(str::to_owned).collect()
 }
 
-/// The compiler keeps I/O out of these two crates only as long as their manifests do.
+/// The compiler keeps I/O out of these crates only as long as their manifests do.
 #[test]
 fn the_pure_crates_have_no_client_and_no_executor() {
-    let (core, agent) = (dependencies("seedbed-core"), dependencies("seedbed-agent"));
-    assert!(core.contains("seedbed-api"));
+    let [pure, agent] =
+        ["seedbed-diagnosis", "seedbed-agent"].map(|name| dependencies(name, u8::MAX));
+    assert!(pure.contains("seedbed-core") && pure.contains("seedbed-api"));
     for package in ["hyper", "kube-client", "tokio"] {
         assert!(agent.contains(package), "{package} has another name now");
-        assert!(!core.contains(package), "seedbed-core needs {package}");
+        assert!(!pure.contains(package), "a pure crate needs {package}");
     }
+}
+
+#[test]
+fn commands_reach_the_controllers_only_through_the_operator() {
+    let names = |package| dependencies(package, 1).contains("seedbed-controllers");
+    assert!(names("seedbed-operator") && !names("seedbed-commands"));
 }
 
 /// Test targets by name, with their modules.

@@ -81,7 +81,7 @@ fn docs_list_every_metric() {
     let rows = rows(&scraped);
 
     // `unused.rs` checks that the program calls these functions, too.
-    let source = include_str!("../../src/runtime/metrics.rs");
+    let source = include_str!("../../crates/clients/src/runtime/metrics.rs");
     let registered = source.matches("registry.register(").count();
     assert_eq!(
         rows.len(),
@@ -90,7 +90,7 @@ fn docs_list_every_metric() {
     );
 
     let mut text = "\
-<!-- Generated from src/runtime/metrics.rs by `UPDATE=1 cargo test --test offline metrics`; do not edit. -->
+<!-- Generated from crates/clients/src/runtime/metrics.rs by `UPDATE=1 cargo test --test offline metrics`; do not edit. -->
 # Metrics
 
 Every replica serves its metrics at `/metrics` on port 8080 (`--health-address`), in the OpenMetrics text format. Only

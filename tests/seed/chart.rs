@@ -107,7 +107,7 @@ fn the_operator_has_a_volume_and_lends_its_credentials_only_if_the_values_say_so
 /// `seedbed up` has no Helm, so it carries what Helm renders. `UPDATE=1` writes that file.
 #[test]
 fn up_installs_what_the_chart_renders() -> Result<()> {
-    let (home, folder) = (tempfile::tempdir()?, root().join("src/ops"));
+    let (home, folder) = (tempfile::tempdir()?, root().join("crates/commands/src/ops"));
     let (chart, values) = (chart(), folder.join("values.yaml").display().to_string());
     let release = [
         "template",

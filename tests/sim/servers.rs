@@ -99,13 +99,15 @@ impl Servers {
         let machine = world.machines.get(&name);
         let facts = facts(&name, address, machine, state, world.clock.now());
         match text {
-            include_str!("../../src/deliver/facts.sh") => return facts,
-            include_str!("../../src/deliver/trouble.sh") => return silent(&world, arguments),
-            include_str!("../../src/deliver/probe.sh") => {}
-            include_str!("../../src/deliver/repair.sh") => {
+            include_str!("../../crates/commands/src/deliver/facts.sh") => return facts,
+            include_str!("../../crates/commands/src/deliver/trouble.sh") => {
+                return silent(&world, arguments);
+            }
+            include_str!("../../crates/commands/src/deliver/probe.sh") => {}
+            include_str!("../../crates/commands/src/deliver/repair.sh") => {
                 return repair(world.machines.get_mut(&name), arguments);
             }
-            include_str!("../../src/deliver/erase.sh") => {
+            include_str!("../../crates/commands/src/deliver/erase.sh") => {
                 world.machines.remove(&name);
                 state.uploads.clear();
             }
@@ -114,8 +116,10 @@ impl Servers {
                 (machine.is_registered, machine.is_kubelet_stopped) = (false, false);
             }
             _ if text.contains("stat -c '%n %s'") => return backups(machine),
-            include_str!("../../src/ops/up/attempt.sh") => attempt(machine, state, arguments),
-            include_str!("../../src/ops/rescue/withdraw.sh") => {
+            include_str!("../../crates/commands/src/ops/up/attempt.sh") => {
+                attempt(machine, state, arguments)
+            }
+            include_str!("../../crates/commands/src/ops/rescue/withdraw.sh") => {
                 let agent = world.machines.get_mut(&name).unwrap().agent.as_mut();
                 agent.unwrap().restore.staged = None;
             }
@@ -130,18 +134,21 @@ impl Servers {
                     .unwrap_or_default()
                     .to_owned();
             }
-            include_str!("../../src/deliver/start.sh") => {
+            include_str!("../../crates/commands/src/deliver/start.sh") => {
                 deliver(&mut world, (&name, address), state, arguments)
             }
-            include_str!("../../src/ops/rescue/survey.sh") => {
+            include_str!("../../crates/commands/src/ops/rescue/survey.sh") => {
                 let found = machine.map(|it| survey(&world, it, state));
                 return facts + &found.unwrap_or_default();
             }
-            _ if text.ends_with(include_str!("../../src/ops/adopt/read.sh")) => {
+            _ if text.ends_with(include_str!("../../crates/commands/src/ops/adopt/read.sh")) => {
                 let machine = machine.unwrap();
                 return facts + &survey(&world, machine, state) + &files(machine, &arguments[1..]);
             }
-            _ if input.starts_with(include_bytes!("../../src/ops/adopt/write.sh")) => {
+            _ if input.starts_with(include_bytes!(
+                "../../crates/commands/src/ops/adopt/write.sh"
+            )) =>
+            {
                 write(world.machines.get_mut(&name).unwrap(), input)
             }
             _ if text.contains("the upload is damaged") => drop(

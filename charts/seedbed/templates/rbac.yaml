@@ -1,6 +1,6 @@
 {{- /*
 One Role in each watched namespace and one for the Lease; nothing is cluster-scoped. The rules are
-those of src/runtime/permissions.rs, which a test compares. Roles in watched namespaces have the same
+those of crates/clients/src/runtime/permissions.rs, which a test compares. Roles in watched namespaces have the same
 name in every release, so that Helm refuses a second one there: each would have a leader.
 */ -}}
 {{- range $namespace := splitList "," (include "seedbed.watchNamespaces" .) }}

@@ -6,6 +6,7 @@
 //! `Unknown` where nothing is known. A new reason is the last row of [`REASONS`], from which
 //! docs/conditions.md is generated.
 
+mod backed_up;
 mod events;
 mod shared;
 
@@ -15,6 +16,8 @@ use std::fmt;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
+#[doc(hidden)]
+pub use self::backed_up::set_backed_up;
 pub use self::events::{ANNOUNCED, EVENTS, EventReason, EventSpec};
 pub use self::shared::{Cause, ca_ends_first, first_to_expire, warns_of_ca};
 

@@ -16,6 +16,8 @@
 )]
 
 pub mod bounds;
+#[doc(hidden)]
+pub mod builtin;
 pub mod conditions;
 pub mod domain;
 #[doc(hidden)]

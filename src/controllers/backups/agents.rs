@@ -12,25 +12,25 @@ use futures::stream::{self, BoxStream};
 use http::Method;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Client, ResourceExt};
+use seedbed_clients::backup::{Error, Replica, Write};
+use seedbed_clients::dialer::Server;
+use seedbed_clients::kube_ext::read::{get, get_opt};
+use seedbed_core::bounds::Bound;
+use seedbed_core::crd::rules::AGENT_PORT;
+use seedbed_core::crd::{ControlPlane, EtcdCluster, KeyAlgorithm};
+use seedbed_core::domain::HostPort;
+use seedbed_core::machine::backups::{Listing, ROUTE};
+use seedbed_core::machine::member::{self, MemberReport};
+use seedbed_core::objects::etcd_cluster::owner;
+use seedbed_core::pki::inventory::{OperatorIdentity, operator_client};
+use seedbed_core::pki::issue::issue_leaf;
+use seedbed_core::pki::{Ca, KeyPair, secret_names, state};
 
 use super::Reach;
 use super::plan::holders;
 use super::take::{api, seed};
-use crate::backup::{Error, Replica, Write};
-use crate::bounds::Bound;
-use crate::controllers::context::Context;
-use crate::controllers::dialer::Server;
-use crate::controllers::machines::agents::answer;
-use crate::crd::rules::AGENT_PORT;
-use crate::crd::{ControlPlane, EtcdCluster, KeyAlgorithm};
-use crate::domain::HostPort;
-use crate::kube_ext::read::{get, get_opt};
-use crate::machine::backups::{Listing, ROUTE};
-use crate::machine::member::{self, MemberReport};
-use crate::objects::etcd_cluster::owner;
-use crate::pki::inventory::{OperatorIdentity, operator_client};
-use crate::pki::issue::issue_leaf;
-use crate::pki::{Ca, KeyPair, secret_names, state};
+use crate::context::Context;
+use crate::machines::agents::answer;
 
 struct Agent {
     machine: String,

@@ -5,15 +5,16 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use kube::ResourceExt;
+use seedbed_clients::etcd::EtcdApi;
+use seedbed_core::conditions::set_backed_up;
+use seedbed_core::conditions::{BACKED_UP, Conditions, Reason};
+use seedbed_core::crd::{EtcdCluster, EtcdClusterStatus};
+use seedbed_core::membership::MemberViews;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::Job;
-use super::plan::{self, Chore, History, Outcome, set_condition, why_idle};
-use crate::conditions::{BACKED_UP, Conditions, Reason};
-use crate::controllers::context::Context;
-use crate::crd::{EtcdCluster, EtcdClusterStatus};
-use crate::etcd::EtcdApi;
-use crate::membership::MemberViews;
+use super::plan::{self, Chore, History, Outcome, why_idle};
+use crate::context::Context;
 
 /// Requeue time while a job runs: a tenth of its age, within these limits.
 const POLL: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(10));
@@ -33,7 +34,7 @@ struct Running {
     /// By the monotonic clock.
     began: Duration,
     /// The spec that a backup goes by. `None`: it is upkeep.
-    spec: Option<crate::crd::Backup>,
+    spec: Option<seedbed_core::crd::Backup>,
 }
 
 impl Chores {
@@ -57,7 +58,7 @@ impl Chores {
         }
         status.backup = state.history.row(cluster);
         let (mut conditions, now) = (Conditions::default(), context.clock.now());
-        set_condition(
+        set_backed_up(
             &mut conditions,
             cluster.spec.backup.as_ref(),
             status.backup.as_ref(),

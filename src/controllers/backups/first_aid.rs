@@ -7,27 +7,26 @@ use std::time::Duration;
 
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
+use seedbed_clients::etcd::EtcdCredentials;
+use seedbed_clients::etcd::room::{Room, lacks_room, relieve};
+use seedbed_clients::kube_ext::events::Events;
+use seedbed_clients::kube_ext::guarded::Guarded;
+use seedbed_clients::kube_ext::read::get;
+use seedbed_core::crd::{ControlPlane, EtcdCluster};
+use seedbed_core::objects::ledger;
+use seedbed_core::pki::Ca;
+use seedbed_core::pki::inventory::OperatorIdentity;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 use tower::BoxError;
 
-use super::room::{Room, relieve};
 use super::{Reach, agents, endpoint, plan, why_idle};
-use crate::controllers::context::Context;
-use crate::controllers::self_hosted::is_self_hosted;
-use crate::crd::{ControlPlane, EtcdCluster};
-use crate::etcd::EtcdCredentials;
-use crate::kube_ext::events::Events;
-use crate::kube_ext::guarded::Guarded;
-use crate::kube_ext::read::get;
-use crate::objects::ledger;
-use crate::pki::Ca;
-use crate::pki::inventory::OperatorIdentity;
+use crate::context::Context;
 
 const PAUSE: Duration = Duration::from_secs(5);
 
 /// Looks at etcd after each of the `refusals` to write the Lease. `events` are not fenced. Never returns.
-pub(crate) async fn first_aid(
+pub async fn first_aid(
     context: Arc<Context>,
     namespaces: Vec<String>,
     refusals: Arc<Notify>,
@@ -45,7 +44,7 @@ pub(crate) async fn first_aid(
                 .map(|list| list.items);
             for object in listed.unwrap_or_default() {
                 if let Ok(object) = object.into_object()
-                    && is_self_hosted(&object)
+                    && object.is_self_hosted()
                     && object.spec.has_stacked_etcd()
                     && let Err(error) =
                         Box::pin(attempt(&object, &mut still_full, &context, &events)).await
@@ -91,7 +90,7 @@ async fn attempt(
         Some(Room::Lacking(space)) if still_full.insert(uid) => {
             tracing::error!(
                 "etcd is full, and was compacted; {}",
-                plan::lacks_room(true, space)
+                lacks_room(true, space)
             );
         }
         _ => {}

@@ -2,7 +2,7 @@
 //!
 //! The cluster's reconcile starts at most one job at a time, so a backup never runs beside a defragmentation, and reports what
 //! the last one has found. `plan` decides; `take`, `upkeep` and `purge` are the jobs; `turns` shares the operator among tenants; `agents`
-//! reaches the store on machines; `room` repairs a full database, and `first_aid` has it do so while no operator can lead.
+//! reaches the store on machines; `first_aid` repairs a full database while no operator can lead.
 //! Nothing here is a record: a new operator reads the store and asks the members again.
 
 mod agents;
@@ -10,7 +10,6 @@ mod chores;
 mod first_aid;
 mod plan;
 mod purge;
-pub(crate) mod room;
 mod take;
 mod turns;
 mod upkeep;
@@ -20,25 +19,22 @@ use std::sync::Arc;
 use futures::future::join_all;
 use kube::api::PostParams;
 use kube::{Client, ResourceExt};
+use seedbed_clients::backup::{Cause, Error, Manifest, Store};
+use seedbed_clients::dialer::Dialer;
+use seedbed_clients::etcd::{EtcdApi, MemberEndpoint};
+use seedbed_clients::kube_ext::events::Events;
+use seedbed_clients::runtime::clock::Clock;
+use seedbed_clients::runtime::lease::Fence;
+use seedbed_core::crd::EtcdCluster;
+use seedbed_core::domain::client_url;
+use seedbed_core::membership::{MemberView, MemberViews};
+use seedbed_core::objects::ledger;
 
 pub(crate) use self::agents::member_reports;
 pub(crate) use self::chores::Chores;
-pub(crate) use self::first_aid::first_aid;
-pub(crate) use self::plan::{
-    awaited, in_words, lacks_room, set_condition, upgrade_of_control_plane, upgrade_of_etcd,
-    why_idle,
-};
+pub use self::first_aid::first_aid;
+pub use self::plan::{awaited, upgrade_of_control_plane, upgrade_of_etcd, why_idle};
 use super::context::Context;
-use super::dialer::Dialer;
-use crate::backup::{Cause, Error, Manifest, Store};
-use crate::crd::EtcdCluster;
-use crate::domain::client_url;
-use crate::etcd::{EtcdApi, MemberEndpoint};
-use crate::kube_ext::events::Events;
-use crate::membership::{MemberView, MemberViews};
-use crate::objects::ledger;
-use crate::runtime::clock::Clock;
-use crate::runtime::lease::Fence;
 
 /// How often an annotation is written again.
 const CONFLICTS: u32 = 5;
@@ -105,7 +101,7 @@ impl Job {
     /// The cluster as it is stored now, if it is still to be looked after.
     async fn live(&self) -> Result<EtcdCluster, Error> {
         let api = take::api::<EtcdCluster>(&self.reach.client, &self.cluster);
-        let found = crate::kube_ext::read::get(&api, &self.cluster.name_any()).await;
+        let found = seedbed_clients::kube_ext::read::get(&api, &self.cluster.name_any()).await;
         let found = found.map_err(take::seed("the EtcdCluster"))?;
         let is_gone =
             found.uid() != self.cluster.uid() || found.metadata.deletion_timestamp.is_some();
@@ -168,7 +164,7 @@ pub(crate) async fn annotate(
     );
     let mut conflicts = 0;
     loop {
-        let mut stored = crate::kube_ext::read::get(&api, &name).await?;
+        let mut stored = seedbed_clients::kube_ext::read::get(&api, &name).await?;
         stored
             .annotations_mut()
             .insert(key.to_owned(), value.to_owned());

@@ -2,25 +2,24 @@
 
 use std::time::Duration;
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use kube::ResourceExt;
-
-use crate::backup::{Cause, Manifest};
-use crate::bounds::Bound;
-use crate::conditions::{
-    BACKED_UP, Conditions, EventReason, MEMBERSHIP_SETTLED, Reason, State, is_true,
+use seedbed_clients::backup::{Cause, Manifest};
+use seedbed_clients::etcd::Space;
+use seedbed_clients::etcd::room::frees_some;
+use seedbed_clients::kube_ext::events::EventSpec;
+use seedbed_core::conditions::{EventReason, MEMBERSHIP_SETTLED, is_true};
+use seedbed_core::crd::{
+    self, BackupStatus, ControlPlane, EtcdCluster, RolloutPhase, RolloutStatus,
 };
-use crate::crd::{self, BackupStatus, ControlPlane, EtcdCluster, RolloutPhase, RolloutStatus};
-use crate::domain::{KubeVersion, rfc3339, untrusted};
-use crate::etcd::Space;
-use crate::kube_ext::events::EventSpec;
-use crate::membership::{AlarmKind, Answer, MemberHealth, MemberView, MemberViews, health};
-use crate::objects::etcd_cluster::owner;
-use crate::objects::hold::Hold;
-use crate::objects::{ledger, names};
-use crate::resolve::backup::{Policy, resolve};
-use crate::resolve::control_plane::known_version;
-use crate::versions::etcd_minor;
+use seedbed_core::domain::{KubeVersion, untrusted};
+use seedbed_core::membership::{AlarmKind, Answer, MemberHealth, MemberView, MemberViews, health};
+use seedbed_core::objects::etcd_cluster::owner;
+use seedbed_core::objects::hold::Hold;
+use seedbed_core::objects::{ledger, names};
+use seedbed_core::resolve::backup::Policy;
+use seedbed_core::resolve::control_plane::known_version;
+use seedbed_core::versions::etcd_minor;
 
 /// How often the store is read, and members are asked how much of their files they use. Also the longest pause after failures.
 const PERIOD: Duration = Duration::from_secs(300);
@@ -30,8 +29,6 @@ pub const PAUSE: Duration = Duration::from_secs(10);
 const WHILE_FULL: Duration = Duration::from_secs(60);
 /// Pause after a failed defragmentation, which may have stopped an API server for minutes.
 const AFTER_FAILED_UPKEEP: Duration = Duration::from_secs(3600);
-/// How long a backup may be late: it may wait for its turn, and takes time.
-const GRACE: SignedDuration = SignedDuration::from_mins(30);
 /// A smaller database is not worth stopping a member for.
 pub const SMALL_BYTES: u64 = 100 << 20;
 
@@ -281,59 +278,6 @@ fn leads(answer: &Answer) -> bool {
     answer.leader == Some(answer.member_id)
 }
 
-/// Sets `BackedUp`, if there is a `spec`. It goes by the time, too, so it turns false even if nobody reads the store.
-pub fn set_condition(
-    conditions: &mut Conditions,
-    spec: Option<&crd::Backup>,
-    row: Option<&BackupStatus>,
-    now: Timestamp,
-) {
-    let Some(spec) = spec else {
-        return;
-    };
-    let Some(row) = row else {
-        let text = "the store has not been read yet";
-        return conditions.set(BACKED_UP, State::Unknown, Reason::NotObserved, text);
-    };
-    let last = row
-        .last_time
-        .as_ref()
-        .and_then(|time| time.parse::<Timestamp>().ok());
-    let due = last
-        .zip(resolve(spec).ok())
-        .map(|(last, policy)| policy.next(last));
-    let (reason, text) = match (&row.failure, due) {
-        (Some(failure), _) => (Reason::BackupFailed, failure.clone()),
-        (None, None) => (
-            Reason::NoBackup,
-            "the store holds no backup of this cluster; one is taken once etcd is healthy"
-                .to_owned(),
-        ),
-        (None, Some(due)) if now.duration_since(due) > GRACE => (
-            Reason::BackupOverdue,
-            format!(
-                "the backup that was due at {} is missing; none is taken without a quorum, or while the cluster is paused",
-                rfc3339(due)
-            ),
-        ),
-        (None, Some(_)) => {
-            let missing = row
-                .missing_on
-                .iter()
-                .map(|why| format!("the newest is missing on {why}"));
-            let undeleted = row
-                .retention_failure
-                .iter()
-                .map(|why| format!("old backups are not deleted: {why}"));
-            (
-                Reason::AsDesired,
-                missing.chain(undeleted).collect::<Vec<_>>().join("; "),
-            )
-        }
-    };
-    conditions.set(BACKED_UP, reason == Reason::AsDesired, reason, text);
-}
-
 fn annotation(object: &impl ResourceExt, key: &str) -> Option<String> {
     object
         .annotations()
@@ -433,52 +377,11 @@ pub fn is_worthwhile(space: Space, members: usize) -> bool {
     is_filling || (is_wasteful && members > 1)
 }
 
-pub fn frees_some(space: Space) -> bool {
-    space.file_bytes.saturating_sub(space.used_bytes) >= space.file_bytes / 10
-}
-
-/// Whether the alarm of a full database has to stay: with less than a tenth of the quota free, it would be back at once.
-pub fn is_tight(space: &Space) -> bool {
-    space.file_bytes > space.quota_bytes / 10 * 9
-}
-
-/// What to do about a database that is still `tight` after a compaction.
-pub fn lacks_room(is_stacked: bool, tight: Space) -> String {
-    let field = if is_stacked {
-        "spec.etcd.extraArgs"
-    } else {
-        "spec.extraArgs"
-    };
-    let (used, quota) = (tight.file_bytes, tight.quota_bytes);
-    let enough = used
-        .max(quota)
-        .saturating_mul(2)
-        .min(Bound::BackupBytes.limit() as u64)
-        >> 20
-        << 20;
-    format!(
-        "that has left {} of the quota of {} in use: delete objects, or raise quota-backend-bytes in {field} to {enough}",
-        in_words(used),
-        in_words(quota)
-    )
-}
-
 pub fn repaired(cluster: &EtcdCluster) -> EventSpec {
     EventReason::DatabaseRepaired.event(format!(
         "the database of {} had reached its quota, and takes writes again; if this recurs, raise quota-backend-bytes",
         cluster.name_any()
     ))
-}
-
-/// A size for people.
-pub fn in_words(bytes: u64) -> String {
-    let (shift, unit) = match bytes {
-        ..0x10_0000 => (10, "KiB"),
-        0x10_0000..0x4000_0000 => (20, "MiB"),
-        _ => (30, "GiB"),
-    };
-    let tenths = bytes.saturating_mul(10) >> shift;
-    format!("{}.{} {unit}", tenths / 10, tenths % 10)
 }
 
 #[cfg(test)]

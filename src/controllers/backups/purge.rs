@@ -1,15 +1,15 @@
 //! The job that removes every deleted and overwritten value from the members' databases. A rotation asks for it.
 
 use kube::ResourceExt;
+use seedbed_core::bounds::Bound;
+use seedbed_core::conditions::EventReason;
+use seedbed_core::crd::EtcdCluster;
+use seedbed_core::domain::untrusted;
+use seedbed_core::objects::names::{ANNOTATION_PURGE_REQUESTED, ANNOTATION_PURGED};
 use tower::BoxError;
 
 use super::plan::{self, Outcome};
 use super::{Job, annotate, endpoint};
-use crate::bounds::Bound;
-use crate::conditions::EventReason;
-use crate::crd::EtcdCluster;
-use crate::domain::untrusted;
-use crate::objects::names::{ANNOTATION_PURGE_REQUESTED, ANNOTATION_PURGED};
 
 /// The request that has had no answer.
 pub(super) fn requested(cluster: &EtcdCluster) -> Option<&String> {

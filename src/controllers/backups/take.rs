@@ -9,26 +9,27 @@ use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::PostParams;
 use kube::{Api, Client, Resource, ResourceExt};
+use seedbed_clients::backup::{
+    Cause, Credentials, Error, Folder, Manifest, Name, Origin, Owner, Store, retention, within,
+};
+use seedbed_clients::capsule::Capsule;
+use seedbed_clients::kube_ext::call::reason;
+use seedbed_clients::kube_ext::owner::controller_of;
+use seedbed_clients::kube_ext::read::get_opt;
+use seedbed_core::bounds::Bound;
+use seedbed_core::conditions::EventReason;
+use seedbed_core::crd::{self, BackupStatus, EtcdCluster};
+use seedbed_core::domain::size_in_words;
+use seedbed_core::domain::{rfc3339, untrusted};
+use seedbed_core::objects::kept;
+use seedbed_core::objects::names::ANNOTATION_IDENTITY;
+use seedbed_core::pki::{Ca, secret_names};
+use seedbed_core::resolve::backup::{Bucket, Policy, resolve};
 use zeroize::Zeroizing;
 
 use super::plan::{self, Order, Outcome};
 use super::{Job, Reach, agents, endpoint, turns};
-use crate::backup::{
-    Cause, Credentials, Error, Folder, Manifest, Name, Origin, Owner, Store, retention, within,
-};
-use crate::bounds::Bound;
-use crate::capsule::Capsule;
-use crate::conditions::EventReason;
-use crate::controllers::write_status::count;
-use crate::crd::{self, BackupStatus, EtcdCluster};
-use crate::domain::{rfc3339, untrusted};
-use crate::kube_ext::call::reason;
-use crate::kube_ext::owner::controller_of;
-use crate::kube_ext::read::get_opt;
-use crate::objects::kept;
-use crate::objects::names::ANNOTATION_IDENTITY;
-use crate::pki::{Ca, secret_names};
-use crate::resolve::backup::{Bucket, Policy, resolve};
+use crate::write_status::count;
 
 /// Variable with the path of the volume. Like the next one, the chart sets it, and no tenant can.
 const VOLUME: &str = "SEEDBED_BACKUP_VOLUME";
@@ -322,7 +323,7 @@ impl Job {
         let manifest = store
             .write((name, origin), &capsule, snapshot, &self.reach.may_write)
             .await?;
-        let (size, revision) = (plan::in_words(manifest.bytes()), manifest.origin.revision);
+        let (size, revision) = (size_in_words(manifest.bytes()), manifest.origin.revision);
         let note = format!(
             "backup {name} of {} is in {}: revision {revision}, {size}",
             view.name,

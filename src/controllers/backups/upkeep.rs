@@ -1,16 +1,18 @@
 //! The job that defragments one member, or makes room in a full database.
 
-use super::plan::{self, Outcome, Upkeep, in_words};
-use super::room::{Room, make_room};
+use seedbed_clients::etcd::room::{Room, lacks_room, make_room};
+use seedbed_clients::etcd::{EtcdError, Space};
+use seedbed_clients::kube_ext::guarded::Guarded;
+use seedbed_core::bounds::Bound;
+use seedbed_core::conditions::EventReason;
+use seedbed_core::crd::{ControlPlane, EtcdCluster};
+use seedbed_core::domain::size_in_words;
+use seedbed_core::domain::untrusted;
+use seedbed_core::membership::{MemberView, MemberViews};
+use seedbed_core::objects::etcd_cluster::owner;
+
+use super::plan::{self, Outcome, Upkeep};
 use super::{Job, endpoint, take};
-use crate::bounds::Bound;
-use crate::conditions::EventReason;
-use crate::crd::{ControlPlane, EtcdCluster};
-use crate::domain::untrusted;
-use crate::etcd::{EtcdError, Space};
-use crate::kube_ext::guarded::Guarded;
-use crate::membership::{MemberView, MemberViews};
-use crate::objects::etcd_cluster::owner;
 
 impl Job {
     pub(super) async fn upkeep(self, is_new: bool) -> Outcome {
@@ -85,7 +87,10 @@ impl Job {
         }
         self.etcd.defragment(&endpoint(&member.peer_url)).await?;
         let after = self.space(member).await?;
-        let (before, after) = (in_words(before.file_bytes), in_words(after.file_bytes));
+        let (before, after) = (
+            size_in_words(before.file_bytes),
+            size_in_words(after.file_bytes),
+        );
         let note = format!(
             "the database of {} has shrunk from {before} to {after}",
             member.name
@@ -102,7 +107,7 @@ impl Job {
             match make_room(&*self.etcd, &endpoints, is_new, defragment).await? {
                 Room::Later => Upkeep::Again,
                 Room::Lacking(space) => {
-                    Upkeep::StillFull(plan::lacks_room(owner(&self.cluster).is_some(), space))
+                    Upkeep::StillFull(lacks_room(owner(&self.cluster).is_some(), space))
                 }
                 Room::Made => {
                     self.events

@@ -5,22 +5,22 @@ use std::sync::Arc;
 
 use kube::api::PostParams;
 use kube::{Api, ResourceExt};
+use seedbed_clients::kube_ext::owner;
+use seedbed_core::crd::{ControlPlane, EtcdCluster};
+use seedbed_core::domain::NodeName;
+use seedbed_core::objects::ledger_backup::ledger_text;
+use seedbed_core::objects::marks::Mark;
+use seedbed_core::objects::{names, release};
 
 use super::etcd::resumed;
 use super::memory;
 use super::observe::{Observed, etcd_cluster};
-use crate::controllers::backups::upgrade_of_control_plane;
-use crate::controllers::context::Context;
-use crate::controllers::error::Error;
-use crate::controllers::etcd_cluster::ledger_text;
-use crate::controllers::kept;
-use crate::controllers::machine_secrets::release_machine;
-use crate::controllers::owned_secrets;
-use crate::crd::{ControlPlane, EtcdCluster};
-use crate::domain::NodeName;
-use crate::kube_ext::owner;
-use crate::objects::marks::Mark;
-use crate::objects::{names, release};
+use crate::backups::upgrade_of_control_plane;
+use crate::context::Context;
+use crate::error::Error;
+use crate::kept;
+use crate::machine_secrets::release_machine;
+use crate::owned_secrets;
 
 /// Brings the copy of keys and ledger up to date. Returns the object, whose status names the copy.
 pub async fn keep(observed: &mut Observed, context: &memory::Context<'_>) -> Arc<ControlPlane> {
@@ -57,7 +57,7 @@ pub async fn announce_upgrade(
     context: &Context,
 ) -> Result<(), Error> {
     let (key, release) = (
-        crate::objects::names::ANNOTATION_UPGRADING_TO,
+        seedbed_core::objects::names::ANNOTATION_UPGRADING_TO,
         upgrade_of_control_plane(object),
     );
     let own = cluster

@@ -1,8 +1,8 @@
 //! What the status says about `spec.addons`. Pure.
 
-use crate::builtin;
-use crate::conditions::{ADDONS_APPLIED, Conditions, RECONCILING, Reason, State};
-use crate::crd::{Addon, AddonStatus, ControlPlane};
+use seedbed_core::builtin;
+use seedbed_core::conditions::{ADDONS_APPLIED, Conditions, RECONCILING, Reason, State};
+use seedbed_core::crd::{Addon, AddonStatus, ControlPlane};
 
 /// The message of an addon with which nothing is wrong so far.
 pub const PENDING: &str = "is not applied yet";

@@ -8,6 +8,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
+use seedbed_clients::kube_ext::call::with_causes;
+use seedbed_clients::workload::{AddonClient, desired_objects};
+use seedbed_core::builtin;
+use seedbed_core::crd::{Addon, AddonPolicy, AddonStatus};
+use seedbed_core::domain::sha256_hex;
+use seedbed_core::resolve::fields::{Content, source_references};
 use seedbed_core::workload::addon::{self, AddonObject};
 use tokio::time::timeout;
 use zeroize::Zeroizing;
@@ -16,14 +22,8 @@ use super::addon_rows::{PENDING, stored_rows};
 use super::live::Live;
 use super::memory::AddonAttempt;
 use super::published::Published;
-use crate::builtin;
-use crate::controllers::references;
-use crate::controllers::write_status::count;
-use crate::crd::{Addon, AddonPolicy, AddonStatus};
-use crate::domain::sha256_hex;
-use crate::kube_ext::call::with_causes;
-use crate::resolve::fields::{Content, source_references};
-use crate::workload::{AddonClient, desired_objects};
+use crate::references;
+use crate::write_status::count;
 
 /// Not that of kubeadm's objects, so that people can tell where a field is from.
 const FIELD_MANAGER: &str = "seedbed/addons";

@@ -5,21 +5,21 @@ use std::time::Duration;
 
 use k8s_openapi::api::apps::v1::DaemonSet;
 use kube::{Api, Client, ResourceExt};
+use seedbed_clients::kube_ext::call::within;
+use seedbed_clients::kube_ext::read::get_opt;
+use seedbed_clients::runtime::own_cluster::OwnCluster;
+use seedbed_clients::workload::client::CALL_DEADLINE;
+use seedbed_clients::workload::{Readiness, network_plugin, restarts};
+use seedbed_core::conditions::{Cause, EventReason};
+use seedbed_core::domain::HostPort;
+use seedbed_core::machine::host::Reach;
+use seedbed_core::objects::names::ANNOTATION_ACCEPT_ENDPOINT;
+use seedbed_core::resolve::control_plane::endpoint::{Endpoints, for_nodes, for_people};
 
 use super::live::Live;
 use super::plan::endpoint::{Facts, Unproven, next};
 use super::published::Published;
-use crate::conditions::{Cause, EventReason};
-use crate::controllers::following::{self, Workers};
-use crate::domain::HostPort;
-use crate::kube_ext::call::within;
-use crate::kube_ext::read::get_opt;
-use crate::machine::host::Reach;
-use crate::objects::names::ANNOTATION_ACCEPT_ENDPOINT;
-use crate::resolve::control_plane::endpoint::{Endpoints, for_nodes, for_people};
-use crate::runtime::own_cluster::OwnCluster;
-use crate::workload::client::CALL_DEADLINE;
-use crate::workload::{Readiness, network_plugin, restarts};
+use crate::following::{self, Workers};
 
 /// API servers reload a certificate, and forwarders start, within this time.
 const START: Duration = Duration::from_secs(45);

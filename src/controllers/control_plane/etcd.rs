@@ -6,21 +6,21 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kube::ResourceExt;
+use seedbed_clients::kube_ext::owner;
+use seedbed_clients::workload::Origin;
+use seedbed_core::conditions::STALLED;
+use seedbed_core::crd::{self, EtcdCluster, EtcdClusterSpec};
+use seedbed_core::domain::{self, EtcdCredentials, KubeVersion, NodeName};
+use seedbed_core::machine::Wanted;
+use seedbed_core::objects::secrets::etcd_user;
+use seedbed_core::objects::{ledger, names};
+use seedbed_core::pki::{Ca, secret_names};
+use seedbed_core::resolve::control_plane::choose_serving;
+use seedbed_core::versions::{Release, release};
 
 use super::plan::removal;
-use crate::conditions::STALLED;
-use crate::controllers::etcd_cluster::{announcements_are_over, shared};
-use crate::controllers::machine_secrets::plan::Revisions;
-use crate::crd::{self, EtcdCluster, EtcdClusterSpec};
-use crate::domain::{self, EtcdCredentials, KubeVersion, NodeName};
-use crate::kube_ext::owner;
-use crate::machine::Wanted;
-use crate::objects::secrets::etcd_user;
-use crate::objects::{ledger, names};
-use crate::pki::{Ca, secret_names};
-use crate::resolve::control_plane::choose_serving;
-use crate::versions::{Release, release};
-use crate::workload::Origin;
+use crate::etcd_cluster::{announcements_are_over, shared};
+use crate::machine_secrets::plan::Revisions;
 
 /// The desired EtcdCluster. The founding machines come first, even if they have been replaced since: an order that followed the
 /// ledger would cause a write for every change of membership.
@@ -56,7 +56,7 @@ pub fn desired(
             certificates: spec
                 .certificates
                 .clone()
-                .map(|given| crate::crd::Certificates {
+                .map(|given| seedbed_core::crd::Certificates {
                     rotation: None,
                     extend_cas_after: None,
                     ..given

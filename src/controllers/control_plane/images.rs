@@ -3,15 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use seedbed_clients::workload;
+use seedbed_clients::workload::{PULL_RETRY, Pull};
+use seedbed_core::crd::RolloutStep;
+use seedbed_core::domain::NodeName;
+use seedbed_core::machine::MachinePod;
+
 use super::live::Live;
 use super::memory::InOrder;
 use super::plan::rollout::step;
 use super::published::Published;
-use crate::crd::RolloutStep;
-use crate::domain::NodeName;
-use crate::machine::MachinePod;
-use crate::workload;
-use crate::workload::{PULL_RETRY, Pull};
 
 /// How long a machine counts as having an image that it has pulled. Not longer, because a kubelet that lacks room deletes unused
 /// images.

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use kube::Client;
+use seedbed_clients::workload;
+use seedbed_core::machine::MachinePod;
 
 use super::memory::Context;
-use crate::controllers::memory::Expiring;
-use crate::machine::MachinePod;
-use crate::workload;
+use crate::memory::Expiring;
 
 /// Components that elect a leader, in the order of `Memory::leases`.
 const COMPONENTS: [MachinePod; 2] = [MachinePod::ControllerManager, MachinePod::Scheduler];

@@ -6,19 +6,19 @@ use std::time::Duration;
 
 use futures::stream::{self, StreamExt};
 use kube::{Client, Resource, ResourceExt};
+use seedbed_clients::kube_ext::call::CallError;
+use seedbed_clients::workload;
+use seedbed_clients::workload::Labelled;
+use seedbed_clients::workload::drain_rules::{DrainLimit, Unfinished, counted_from};
+use seedbed_core::conditions::EventReason;
+use seedbed_core::crd::ControlPlane;
+use seedbed_core::crd::OnDrainTimeout;
+use seedbed_core::objects::names;
 
 use super::memory::Context;
 use super::plan::leftovers::{Standing, Step, rests, step};
-use crate::conditions::EventReason;
-use crate::controllers::error::Error;
-use crate::controllers::node_steps::until_deadline;
-use crate::crd::ControlPlane;
-use crate::crd::OnDrainTimeout;
-use crate::kube_ext::call::CallError;
-use crate::objects::names;
-use crate::workload;
-use crate::workload::Labelled;
-use crate::workload::drain_rules::{DrainLimit, Unfinished, counted_from};
+use crate::error::Error;
+use crate::node_steps::until_deadline;
 
 /// How long to wait before looking again once nothing was left, unless another pool is deleted.
 const PERIOD: Duration = Duration::from_secs(300);
@@ -224,15 +224,15 @@ impl Sweep<'_> {
 #[cfg(test)]
 mod tests {
     use jiff::Timestamp;
+    use seedbed_clients::fixture::served;
+    use seedbed_clients::runtime::clock::Clock;
     use serde_json::json;
 
     use super::*;
-    use crate::controllers::context::tests::alone;
-    use crate::controllers::control_plane::memory::Memory;
-    use crate::controllers::known_pools::tests::pool;
-    use crate::kube_ext::fixture::served;
+    use crate::context::tests::alone;
+    use crate::control_plane::memory::Memory;
+    use crate::known_pools::tests::pool;
     use crate::minimal;
-    use crate::runtime::clock::Clock;
 
     /// Otherwise a thousand control planes would list a thousand pools each, every five minutes and after each deletion.
     #[tokio::test]

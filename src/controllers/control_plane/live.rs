@@ -2,19 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::conditions::Cause;
-use crate::controllers::machine_secrets::plan::Revisions;
-use crate::crd::{
+use seedbed_clients::workload::{NodeView, Readiness, SystemPods};
+use seedbed_core::conditions::Cause;
+use seedbed_core::crd::{
     AddonStatus, ControlPlane as ControlPlaneObject, RotationStatus, VirtualIpStatus,
 };
-use crate::domain::{KubeVersion, Machine, NodeName};
-use crate::machine::KnownRevisions;
-use crate::machine::keys::Steps;
-use crate::objects::names;
-use crate::resolve::control_plane::endpoint::Endpoints;
-use crate::rollout::MachineAnswers;
-use crate::rollout::group::{ApiServerState, GroupMachine, NodeState, Role};
-use crate::workload::{NodeView, Readiness, SystemPods};
+use seedbed_core::domain::{KubeVersion, Machine, NodeName};
+use seedbed_core::machine::KnownRevisions;
+use seedbed_core::machine::keys::Steps;
+use seedbed_core::objects::names;
+use seedbed_core::resolve::control_plane::endpoint::Endpoints;
+use seedbed_core::rollout::MachineAnswers;
+use seedbed_core::rollout::group::{ApiServerState, GroupMachine, NodeState, Role};
+
+use crate::machine_secrets::plan::Revisions;
 
 /// What the status says of the keys.
 #[derive(Debug, Default)]

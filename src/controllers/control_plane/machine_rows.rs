@@ -1,12 +1,13 @@
 //! The status row of each machine. Pure.
 
+use seedbed_clients::workload::Readiness;
+use seedbed_core::bounds::Bound;
+use seedbed_core::crd::{EtcdCluster, MachineStatus, MemberSlot, RolloutStatus, RolloutStep};
+use seedbed_core::domain::{self, Machine, NodeName, untrusted};
+use seedbed_core::objects::ledger;
+use seedbed_core::pki::secret_names;
+
 use super::live::Live;
-use crate::bounds::Bound;
-use crate::crd::{EtcdCluster, MachineStatus, MemberSlot, RolloutStatus, RolloutStep};
-use crate::domain::{self, Machine, NodeName, untrusted};
-use crate::objects::ledger;
-use crate::pki::secret_names;
-use crate::workload::Readiness;
 
 /// What to do about a request to release a machine that serves by the order of the inventory.
 const HELD: &str = "its release is requested, but spec says that it serves; remove \
@@ -120,17 +121,17 @@ fn unready(check: &str) -> String {
 #[cfg(test)]
 mod tests {
     use k8s_openapi::api::core::v1::Node;
+    use seedbed_clients::workload::NodeView;
+    use seedbed_core::machine::{Account, Deviation, Impact, RestartProgress};
+    use seedbed_core::objects::names;
+    use seedbed_core::pki::fixture;
+    use seedbed_core::rollout::MachineAnswers;
     use serde_json::json;
 
     use super::*;
-    use crate::controllers::machine_secrets::plan::Revisions;
-    use crate::controllers::machines::status::{drift, edited};
-    use crate::machine::{Account, Deviation, Impact, RestartProgress};
+    use crate::machine_secrets::plan::Revisions;
+    use crate::machines::status::{drift, edited};
     use crate::minimal;
-    use crate::objects::names;
-    use crate::pki::fixture;
-    use crate::rollout::MachineAnswers;
-    use crate::workload::NodeView;
 
     /// Revisions of machine configs.
     const OLD: &str = "00000000000000aa";

@@ -7,6 +7,11 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use kube::Client;
+use seedbed_core::crd::ControlPlane;
+use seedbed_core::domain::NodeName;
+use seedbed_core::machine::{LackingFile, MachineSpec};
+use seedbed_core::resolve::control_plane::Resolved;
+use seedbed_core::resolve::fields::user_files;
 
 use super::live::Live;
 use super::memory::Context;
@@ -20,14 +25,9 @@ use super::progress::Next;
 use super::publish::ControlPlaneSecrets;
 use super::published::Published;
 use super::{act, etcd, images, missing_nodes, next_release, probe};
-use crate::controllers::error::{Error, Stop};
-use crate::controllers::fair_limit::Permit;
-use crate::controllers::machines::Source;
-use crate::crd::ControlPlane;
-use crate::domain::NodeName;
-use crate::machine::{LackingFile, MachineSpec};
-use crate::resolve::control_plane::Resolved;
-use crate::resolve::fields::user_files;
+use crate::error::{Error, Stop};
+use crate::fair_limit::Permit;
+use crate::machines::Source;
 
 /// Probes the machines, except right after the first publication of their configs: none can have booted yet, and the status
 /// should report the configs without delay.
@@ -199,15 +199,15 @@ async fn render(
 #[cfg(test)]
 mod tests {
     use jiff::Timestamp;
+    use seedbed_clients::fixture::served;
+    use seedbed_clients::runtime::clock::Clock;
+    use seedbed_core::resolve::control_plane::{Inputs, resolve};
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::controllers::context::tests::over;
-    use crate::controllers::control_plane::memory::Memory;
-    use crate::kube_ext::fixture::served;
+    use crate::context::tests::over;
+    use crate::control_plane::memory::Memory;
     use crate::minimal;
-    use crate::resolve::control_plane::{Inputs, resolve};
-    use crate::runtime::clock::Clock;
 
     /// A seed with one Secret of the ControlPlane.
     fn answer(_: &str, address: &str) -> (u16, Value) {

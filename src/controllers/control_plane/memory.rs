@@ -5,24 +5,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use seedbed_clients::dialer::Server;
+use seedbed_clients::workload::rotation::Rewrite;
+use seedbed_clients::workload::{AddonWrite, Resume, SystemPods};
+use seedbed_core::crd::{Arg, PublishedVersions};
+use seedbed_core::domain::{HostPort, KubeVersion, NodeName};
+use seedbed_core::pki::KeyPair;
+use seedbed_core::pki::rotation::Edit;
+use seedbed_core::pki::rotation::steps::StoredKeys;
 
-use crate::controllers::context::ObjectContext;
-use crate::controllers::dialer::Server;
-use crate::controllers::kept;
-use crate::controllers::machine_secrets::plan::{HeldBack, Revisions};
-use crate::controllers::machines::agents::AgentTrust;
-use crate::controllers::machines::{Desired, MachineMemory};
-use crate::controllers::memory::{Expiring, Watched};
-use crate::controllers::published_spec::Uptake;
-use crate::controllers::requeue::StatusChange;
-use crate::controllers::unchanged::Unchanged;
-use crate::crd::{Arg, PublishedVersions};
-use crate::domain::{HostPort, KubeVersion, NodeName};
-use crate::pki::KeyPair;
-use crate::pki::rotation::Edit;
-use crate::pki::rotation::steps::StoredKeys;
-use crate::workload::rotation::Rewrite;
-use crate::workload::{AddonWrite, Resume, SystemPods};
+use crate::context::ObjectContext;
+use crate::kept;
+use crate::machine_secrets::plan::{HeldBack, Revisions};
+use crate::machines::agents::AgentTrust;
+use crate::machines::{Desired, MachineMemory};
+use crate::memory::{Expiring, Watched};
+use crate::published_spec::Uptake;
+use crate::requeue::StatusChange;
+use crate::unchanged::Unchanged;
 
 #[derive(Default)]
 pub struct Memory {

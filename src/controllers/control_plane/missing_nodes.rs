@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use seedbed_core::crd::RolloutStep;
+use seedbed_core::objects::marks::Mark;
+use seedbed_core::rollout::group::{GroupMachine, MachineGroup};
+
 use super::live::Live;
 use super::published::Published;
-use crate::controllers::machines::{Action, Step};
-use crate::crd::RolloutStep;
-use crate::objects::marks::Mark;
-use crate::rollout::group::{GroupMachine, MachineGroup};
+use crate::machines::{Action, Step};
 
 /// A kubelet that has just started tries to register every 7 seconds.
 const PATIENCE: Duration = Duration::from_secs(20);

@@ -37,6 +37,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kube::ResourceExt;
+use seedbed_clients::own_image::HasAgent as _;
+use seedbed_core::crd::ControlPlane;
+use seedbed_core::domain::{NodeName, UserFile};
+use seedbed_core::objects::hold::Hold;
+use seedbed_core::resolve::control_plane::{Inputs, Resolved, resolve};
 
 use self::machines::{probe_machines, roll_out};
 use self::memory::{Context, InOrder};
@@ -50,12 +55,7 @@ use super::published_spec::Refused;
 use super::self_hosted;
 use super::unchanged::Unchanged;
 use super::write_status::write_status;
-use crate::controllers::fair_limit::Permit;
-use crate::crd::ControlPlane;
-use crate::domain::{NodeName, UserFile};
-use crate::objects::hold::Hold;
-use crate::own_image::HasAgent as _;
-use crate::resolve::control_plane::{Inputs, Resolved, resolve};
+use crate::fair_limit::Permit;
 
 /// A control plane whose machine configs are published.
 struct Prepared {
@@ -234,12 +234,4 @@ async fn update_status(
     let (changed, now) = (stored != Some(&said.0), context.clock.monotonic());
     let stable_for = context.memory.status.stable_for(changed, now);
     Ok(requeue::requeue(&facts, &said.0, stable_for))
-}
-
-// Paths that earlier releases had.
-#[doc(hidden)]
-pub mod resolve {
-    pub use crate::domain::{Problem, ProblemReason};
-    pub use crate::resolve::control_plane::*;
-    pub use crate::resolve::fields::ReferencedData as Contents;
 }

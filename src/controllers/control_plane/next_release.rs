@@ -5,19 +5,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kube::{Client, ResourceExt};
+use seedbed_clients::kube_ext::call::CallError;
+use seedbed_clients::workload;
+use seedbed_clients::workload::pages::has_objects;
+use seedbed_core::bounds::Bound;
+use seedbed_core::crd::ControlPlane as ControlPlaneObject;
+use seedbed_core::domain::{ControlPlane, untrusted};
+use seedbed_core::objects::names::ANNOTATION_SKIP_RUNTIME_CHECK;
+use seedbed_core::versions::dropped_resources;
 
 use super::live::Live;
 use super::memory::Context;
 use super::plan::upgrade;
 use super::published::Published;
-use crate::bounds::Bound;
-use crate::crd::ControlPlane as ControlPlaneObject;
-use crate::domain::{ControlPlane, untrusted};
-use crate::kube_ext::call::CallError;
-use crate::objects::names::ANNOTATION_SKIP_RUNTIME_CHECK;
-use crate::versions::dropped_resources;
-use crate::workload;
-use crate::workload::pages::has_objects;
 
 /// How long an answer is cached: there may be thousands of Nodes.
 const PERIOD: Duration = Duration::from_secs(60);
@@ -109,10 +109,10 @@ mod tests {
 
     use http::{Request, Response};
     use kube::client::Body;
+    use seedbed_clients::kube_ext::bounded::AnswerLimitLayer;
     use tower::Layer as _;
 
     use super::*;
-    use crate::kube_ext::bounded::AnswerLimitLayer;
 
     /// Otherwise one worker could hold back every minor release, and nobody would know which.
     #[tokio::test]

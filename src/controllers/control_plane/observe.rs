@@ -7,22 +7,22 @@ use futures::TryStreamExt as _;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, ResourceExt};
+use seedbed_clients::kube_ext::read::{get_each, get_opt};
+use seedbed_core::crd::{AdoptedSecret, ControlPlane, EtcdCluster, NOT_OBSERVED};
+use seedbed_core::objects::names;
+use seedbed_core::objects::secrets::memory_size;
+use seedbed_core::pki::secret_names::PkiSecret;
+use seedbed_core::pki::{Ca, secret_names};
+use seedbed_core::resolve::control_plane::{ReferencedData, references};
 
 use super::etcd::knows_given_up;
 use super::memory::{self, InOrder};
-use crate::controllers::context::Context;
-use crate::controllers::error::Error;
-use crate::controllers::owned_secrets::{self, is_nobody_elses, without_false_leftovers};
-use crate::controllers::published_spec::Uptake;
-use crate::controllers::references::contents;
-use crate::controllers::unchanged::{self, Unchanged};
-use crate::crd::{AdoptedSecret, ControlPlane, EtcdCluster, NOT_OBSERVED};
-use crate::kube_ext::read::{get_each, get_opt};
-use crate::objects::names;
-use crate::objects::secrets::memory_size;
-use crate::pki::secret_names::PkiSecret;
-use crate::pki::{Ca, secret_names};
-use crate::resolve::control_plane::{ReferencedData, references};
+use crate::context::Context;
+use crate::error::Error;
+use crate::owned_secrets::{self, is_nobody_elses, without_false_leftovers};
+use crate::published_spec::Uptake;
+use crate::references::contents;
+use crate::unchanged::{self, Unchanged};
 
 /// Everything in the seed that the plan depends on, read live in this reconcile.
 pub struct Observed {
@@ -166,13 +166,13 @@ pub async fn etcd_cluster(
 
 #[cfg(test)]
 mod tests {
+    use seedbed_clients::fixture::served;
+    use seedbed_clients::runtime::clock::Clock;
     use serde_json::json;
 
     use super::*;
-    use crate::controllers::context::tests::over;
-    use crate::kube_ext::fixture::served;
+    use crate::context::tests::over;
     use crate::minimal;
-    use crate::runtime::clock::Clock;
 
     /// Clients can write anything into managed fields. They are also the largest part of our objects, and nothing needs them.
     #[tokio::test]

@@ -6,9 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
-
-use crate::domain::NodeName;
-use crate::rollout::{MachineAnswers, TlsServer, newest_shown};
+use seedbed_core::domain::NodeName;
+use seedbed_core::rollout::{MachineAnswers, TlsServer, newest_shown};
 
 /// The machines whose API servers serve an older certificate than the stored one, and that have no agent to say more. `expiries`
 /// are those of the certificates of the ControlPlane called `owner`.
@@ -29,13 +28,13 @@ pub fn with_older_certificate(
 #[cfg(test)]
 mod tests {
     use k8s_openapi::api::core::v1::Node;
+    use seedbed_core::objects::names;
+    use seedbed_core::pki::fixture;
     use serde_json::json;
 
     use super::super::live::Live;
     use super::super::machine_rows::row;
     use super::*;
-    use crate::objects::names;
-    use crate::pki::fixture;
 
     #[test]
     fn a_machine_that_serves_its_old_certificate_has_not_been_reimaged() {

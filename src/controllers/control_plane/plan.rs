@@ -19,6 +19,23 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use seedbed_core::conditions::Reason;
+use seedbed_core::crd::{self, AdoptedSecret};
+use seedbed_core::domain::{
+    ControlPlane, Etcd, EtcdCredentials, InitialCluster, InitialClusterState, Machine, Problem,
+    ProblemReason,
+};
+use seedbed_core::machine::WantedFile;
+use seedbed_core::machine_config::machine_contents;
+use seedbed_core::manifests::check_patches;
+use seedbed_core::objects::secrets::{SecretMaker, kubeconfig_data};
+use seedbed_core::objects::{adopted, ledger, names, release};
+use seedbed_core::pki::inventory::machine_leaves;
+use seedbed_core::pki::plan::{PkiPlan, PkiStep, plan as plan_pki};
+use seedbed_core::pki::problem::{Defect, PkiProblem};
+use seedbed_core::pki::secret_names::{CERTIFICATE, PkiSecret, VALUE};
+use seedbed_core::pki::state::{FreshLeaf, PkiState, Secrets};
+use seedbed_core::pki::{ClusterPki, secret_names, valid_until};
 
 use self::obstacles::{
     dropped_encryption_keys, foreign_etcd, founding_halted, left_over, other_encryption_keys,
@@ -27,27 +44,10 @@ use self::obstacles::{
 use self::upgrade::unreachable_etcd;
 use super::observe::Observed;
 use super::{etcd, published_spec};
-use crate::conditions::Reason;
-use crate::controllers::machine_secrets::plan::{
+use crate::machine_secrets::plan::{
     MachineConfigs, MachineFiles, Plan, Write, issue, observed_data, publish, unfit_machine,
 };
-use crate::controllers::published_spec::Previous;
-use crate::crd::{self, AdoptedSecret};
-use crate::domain::{
-    ControlPlane, Etcd, EtcdCredentials, InitialCluster, InitialClusterState, Machine, Problem,
-    ProblemReason,
-};
-use crate::machine::WantedFile;
-use crate::machine_config::machine_contents;
-use crate::manifests::check_patches;
-use crate::objects::secrets::{SecretMaker, kubeconfig_data};
-use crate::objects::{adopted, ledger, names, release};
-use crate::pki::inventory::machine_leaves;
-use crate::pki::plan::{PkiPlan, PkiStep, plan as plan_pki};
-use crate::pki::problem::{Defect, PkiProblem};
-use crate::pki::secret_names::{CERTIFICATE, PkiSecret, VALUE};
-use crate::pki::state::{FreshLeaf, PkiState, Secrets};
-use crate::pki::{ClusterPki, secret_names, valid_until};
+use crate::published_spec::Previous;
 
 /// Everything that the plan depends on.
 pub struct Facts<'a> {

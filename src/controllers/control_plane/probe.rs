@@ -8,6 +8,16 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use futures::future::join_all;
 use kube::Client;
+use seedbed_clients::kube_ext::call::CallError;
+use seedbed_clients::kube_ext::events::EventSpec;
+use seedbed_clients::workload;
+use seedbed_clients::workload::{Applied, Drained, NodeMarks, NodeView, Origin, Readiness, Resume};
+use seedbed_core::conditions::{EventReason, READY, is_true};
+use seedbed_core::crd::ControlPlane as ControlPlaneObject;
+use seedbed_core::domain::{CaKeyPlacement, ControlPlane, KubeVersion, Machine, NodeName};
+use seedbed_core::machine::virtual_ip;
+use seedbed_core::manifests::signing_argument;
+use seedbed_core::objects::names;
 use sha2::{Digest, Sha256};
 
 use super::live::{Live, ready};
@@ -15,18 +25,8 @@ use super::memory::{Context, InOrder, RenderedObjects, Trust};
 use super::published::Published;
 use super::uncordon::uncordon;
 use super::{leaders, leftovers, system_pods};
-use crate::conditions::{EventReason, READY, is_true};
-use crate::controllers::error::{Error, Stop};
-use crate::controllers::{kubelet_signer, self_hosted};
-use crate::crd::ControlPlane as ControlPlaneObject;
-use crate::domain::{CaKeyPlacement, ControlPlane, KubeVersion, Machine, NodeName};
-use crate::kube_ext::call::CallError;
-use crate::kube_ext::events::EventSpec;
-use crate::machine::virtual_ip;
-use crate::manifests::signing_argument;
-use crate::objects::names;
-use crate::workload;
-use crate::workload::{Applied, Drained, NodeMarks, NodeView, Origin, Readiness, Resume};
+use crate::error::{Error, Stop};
+use crate::{kubelet_signer, self_hosted};
 
 /// How long to wait before checking objects in the workload cluster again once they were in place. With the pause until the
 /// next reconcile, that makes five minutes.

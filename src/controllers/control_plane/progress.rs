@@ -1,15 +1,16 @@
 //! How far a reconcile of a ControlPlane got, with what it knew by then. Pure.
 
+use seedbed_core::crd::{ControlPlane, EtcdCluster};
+use seedbed_core::domain::{NodeName, Problem};
+use seedbed_core::objects::hold::Hold;
+use seedbed_core::resolve::control_plane::Resolved;
+use seedbed_core::rollout::{Closed, Decision, Upgrade};
+
 use super::live::Live;
 use super::observe::Observed;
-use crate::controllers::machine_secrets::plan::Blocked;
-use crate::controllers::machines::rollout_status::Standing;
-use crate::controllers::published_spec::{Refused, is_about_the_spec};
-use crate::crd::{ControlPlane, EtcdCluster};
-use crate::domain::{NodeName, Problem};
-use crate::objects::hold::Hold;
-use crate::resolve::control_plane::Resolved;
-use crate::rollout::{Closed, Decision, Upgrade};
+use crate::machine_secrets::plan::Blocked;
+use crate::machines::rollout_status::Standing;
+use crate::published_spec::{Refused, is_about_the_spec};
 
 /// The stage at which a reconcile has ended. The status keeps what it says about later ones.
 pub enum Progress<'a> {

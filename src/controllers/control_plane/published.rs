@@ -3,15 +3,16 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use seedbed_core::crd::{ControlPlane, EtcdCluster};
+use seedbed_core::domain::Component;
+use seedbed_core::resolve::control_plane::Resolved;
+use seedbed_core::rollout::TlsServer;
+use seedbed_core::rollout::group::MachineGroup;
+
 use super::live::Live;
 use super::memory::{Context, InOrder};
 use super::plan::rollout::group;
-use crate::controllers::machines::{Driver, Servers};
-use crate::crd::{ControlPlane, EtcdCluster};
-use crate::domain::Component;
-use crate::resolve::control_plane::Resolved;
-use crate::rollout::TlsServer;
-use crate::rollout::group::MachineGroup;
+use crate::machines::{Driver, Servers};
 
 /// A control plane whose machine configs are published.
 pub struct Published<'a> {

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::Secret;
+use seedbed_clients::own_image::HasAgent as _;
+use seedbed_core::crd::{ControlPlane, ControlPlaneSpec, ControlPlaneStatus};
+use seedbed_core::domain;
+use seedbed_core::objects::names;
+use seedbed_core::resolve::control_plane::{Inputs, ReferencedData, Resolved, resolve};
 
 use super::observe::Observed;
 use super::plan::upgrade::record;
-use crate::controllers::published_spec::{Previous, PublishedSpec, Snapshot, Uptake};
-use crate::crd::{ControlPlane, ControlPlaneSpec, ControlPlaneStatus};
-use crate::domain;
-use crate::objects::names;
-use crate::own_image::HasAgent as _;
-use crate::resolve::control_plane::{Inputs, ReferencedData, Resolved, resolve};
+use crate::published_spec::{Previous, PublishedSpec, Snapshot, Uptake};
 
 /// The write that records the observed spec as published, if it is not on record yet.
 pub fn update(

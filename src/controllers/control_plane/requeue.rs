@@ -2,17 +2,18 @@
 
 use std::time::Duration;
 
+use seedbed_core::conditions::{UP_TO_DATE, is_true};
+use seedbed_core::crd::{ControlPlaneStatus, RolloutPhase, RolloutStep, RolloutStrategy};
+use seedbed_core::domain::{CaKeyPlacement, ControlPlane};
+use seedbed_core::objects::hold::Hold;
+
 use super::addon_rows;
 use super::plan::upgrade::record_of;
 use super::progress::Progress;
 use super::status::{Facts, is_whole};
-use crate::conditions::{UP_TO_DATE, is_true};
-use crate::controllers::machine_secrets::plan::Blocked;
-use crate::controllers::published_spec::Uptake;
-use crate::controllers::requeue::{pause, requeue_stalled};
-use crate::crd::{ControlPlaneStatus, RolloutPhase, RolloutStep, RolloutStrategy};
-use crate::domain::{CaKeyPlacement, ControlPlane};
-use crate::objects::hold::Hold;
+use crate::machine_secrets::plan::Blocked;
+use crate::published_spec::Uptake;
+use crate::requeue::{pause, requeue_stalled};
 
 /// Requeue time of a control plane that is ready.
 const SETTLED: Duration = Duration::from_secs(30);
@@ -108,9 +109,10 @@ fn calm_pause(control_plane: &ControlPlane) -> Duration {
 
 #[cfg(test)]
 mod tests {
+    use seedbed_core::pki::fixture;
+    use seedbed_core::rollout::ANSWER_PERIOD;
+
     use super::*;
-    use crate::pki::fixture;
-    use crate::rollout::ANSWER_PERIOD;
 
     #[test]
     fn an_operator_that_signs_for_kubelets_does_not_rest() {

@@ -5,6 +5,18 @@ use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Client, ResourceExt};
+use seedbed_clients::kube_ext::call::CallError;
+use seedbed_clients::kube_ext::read::get;
+use seedbed_clients::workload::network_plugin;
+use seedbed_clients::workload::rotation::{distrust, legacy_tokens, trusts_front_proxy};
+use seedbed_core::conditions::EventReason;
+use seedbed_core::crd::EtcdCluster;
+use seedbed_core::domain::{ControlPlane, rfc3339, untrusted};
+use seedbed_core::machine::keys;
+use seedbed_core::objects::{kept, names};
+use seedbed_core::pki::rotation::steps::Next;
+use seedbed_core::pki::rotation::{Edit, Key, Phase, Record, first_encryption_key, secret};
+use seedbed_core::pki::secret_names::PkiSecret;
 
 use super::live::{Followed, Live};
 use super::memory::Context;
@@ -12,23 +24,11 @@ use super::observe::Observed;
 use super::plan::maker;
 use super::plan::rotation::{self, Hold};
 use super::published::Published;
-use crate::conditions::EventReason;
-use crate::controllers::backups;
-use crate::controllers::error::{Error, Stop};
-use crate::controllers::following::{self, Workers};
-use crate::controllers::machine_secrets::plan::Blocked;
-use crate::controllers::owned_secrets::{OwnedSecrets, owner_reference};
-use crate::crd::EtcdCluster;
-use crate::domain::{ControlPlane, rfc3339, untrusted};
-use crate::kube_ext::call::CallError;
-use crate::kube_ext::read::get;
-use crate::machine::keys;
-use crate::objects::{kept, names};
-use crate::pki::rotation::steps::Next;
-use crate::pki::rotation::{Edit, Key, Phase, Record, first_encryption_key, secret};
-use crate::pki::secret_names::PkiSecret;
-use crate::workload::network_plugin;
-use crate::workload::rotation::{distrust, legacy_tokens, trusts_front_proxy};
+use crate::backups;
+use crate::error::{Error, Stop};
+use crate::following::{self, Workers};
+use crate::machine_secrets::plan::Blocked;
+use crate::owned_secrets::{OwnedSecrets, owner_reference};
 
 /// A kubelet that restarts gives its pods new tokens, and clients read theirs again within a minute.
 const NEW_TOKENS: Duration = Duration::from_secs(75);

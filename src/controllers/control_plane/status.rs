@@ -4,6 +4,21 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use kube::ResourceExt;
+use seedbed_clients::kube_ext::events::EventSpec;
+use seedbed_clients::kube_ext::owner::is_controlled_by;
+use seedbed_core::conditions::set_backed_up;
+use seedbed_core::conditions::{
+    AGENTS_CONNECTED, AVAILABLE, CERTIFICATES_VALID, Cause, Conditions, ETCD_HEALTHY,
+    MACHINE_CONFIGS_PUBLISHED, MEMBERSHIP_SETTLED, PAUSED, READY, RECONCILING, Reason, STALLED,
+    State, UP_TO_DATE, first_to_expire, is_true, without_probes,
+};
+use seedbed_core::crd::{
+    BackupStatus, ControlPlane, ControlPlaneStatus, EtcdCluster, MachineStatus, RotationPhase,
+};
+use seedbed_core::domain::{Machine, untrusted};
+use seedbed_core::objects::{adopted, ledger, names};
+use seedbed_core::resolve::control_plane::Resolved;
+use seedbed_core::versions;
 
 use super::addon_rows;
 use super::live::Live;
@@ -11,27 +26,12 @@ use super::machine_rows::{awaited, is_in_use, row, why_held};
 use super::plan::upgrade::{api_server_version, record_of, status_version};
 use super::progress::{Probed, Progress};
 use super::up_to_date::up_to_date;
-use crate::conditions::{
-    AGENTS_CONNECTED, AVAILABLE, CERTIFICATES_VALID, Cause, Conditions, ETCD_HEALTHY,
-    MACHINE_CONFIGS_PUBLISHED, MEMBERSHIP_SETTLED, PAUSED, READY, RECONCILING, Reason, STALLED,
-    State, UP_TO_DATE, first_to_expire, is_true, without_probes,
-};
-use crate::controllers::backups::set_condition;
-use crate::controllers::machine_secrets::plan::Blocked;
-use crate::controllers::machines::agents::HAS_NEWER_KEYS;
-use crate::controllers::machines::rollout_status::{self, Rollout, Standing};
-use crate::controllers::machines::status::{agents_connected, in_use, of_kubelets, with_answers};
-use crate::controllers::published_spec::Refused;
-use crate::controllers::write_status::{Fence, count};
-use crate::crd::{
-    BackupStatus, ControlPlane, ControlPlaneStatus, EtcdCluster, MachineStatus, RotationPhase,
-};
-use crate::domain::{Machine, untrusted};
-use crate::kube_ext::events::EventSpec;
-use crate::kube_ext::owner::is_controlled_by;
-use crate::objects::{adopted, ledger, names};
-use crate::resolve::control_plane::Resolved;
-use crate::versions;
+use crate::machine_secrets::plan::Blocked;
+use crate::machines::agents::HAS_NEWER_KEYS;
+use crate::machines::rollout_status::{self, Rollout, Standing};
+use crate::machines::status::{agents_connected, in_use, of_kubelets, with_answers};
+use crate::published_spec::Refused;
+use crate::write_status::{Fence, count};
 
 const TYPES: &[&str] = &[
     READY,
@@ -75,7 +75,7 @@ pub fn status(facts: &Facts<'_>) -> (ControlPlaneStatus, Vec<EventSpec>) {
     let generation = facts.refused.map_or(generation, |wrong| wrong.generation);
     let mut conditions = conditions(facts, &stored);
     let backup = backup(facts, &stored);
-    set_condition(
+    set_backed_up(
         &mut conditions,
         facts.object.spec.backup.as_ref(),
         backup.as_ref(),
@@ -86,7 +86,7 @@ pub fn status(facts: &Facts<'_>) -> (ControlPlaneStatus, Vec<EventSpec>) {
         observed_generation: generation,
         conditions: conditions.merged(&stored.conditions, generation, facts.now),
         backup,
-        operator_lease: crate::runtime::lease::OWN.get().cloned(),
+        operator_lease: seedbed_clients::runtime::lease::OWN.get().cloned(),
         ..stored
     };
     status.selector = Some(names::machine_config_selector(&facts.object.name_any()));

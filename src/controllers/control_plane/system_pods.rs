@@ -4,15 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kube::{Client, ResourceExt};
+use seedbed_clients::runtime::lease;
+use seedbed_clients::workload::{self, CrowdedDns, SystemPods};
+use seedbed_core::builtin;
+use seedbed_core::conditions::EventReason;
+use seedbed_core::crd::BuiltinName::MetricsServer;
+use seedbed_core::crd::ControlPlane;
 
 use super::live::Live;
 use super::memory::{Context, InOrder};
-use crate::builtin;
-use crate::conditions::EventReason;
-use crate::crd::BuiltinName::MetricsServer;
-use crate::crd::ControlPlane;
-use crate::runtime::lease;
-use crate::workload::{self, CrowdedDns, SystemPods};
 
 /// How long to trust that system pods run, while all Nodes are Ready.
 const PERIOD: Duration = Duration::from_secs(60);

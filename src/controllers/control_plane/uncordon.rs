@@ -2,10 +2,9 @@
 //! so it also happens if the status was lost.
 
 use kube::Client;
-
-use crate::crd::ControlPlane;
-use crate::objects::names;
-use crate::workload::{self, NodeView};
+use seedbed_clients::workload::{self, NodeView};
+use seedbed_core::crd::ControlPlane;
+use seedbed_core::objects::names;
 
 /// Uncordons the Nodes that are no longer being drained. Returns what went wrong, for people.
 pub async fn uncordon(object: &ControlPlane, client: &Client, nodes: &[NodeView]) -> Vec<String> {

@@ -1,10 +1,11 @@
 //! Whether machines run what is published for them. Pure.
 
+use seedbed_core::conditions::{Cause, Conditions, Reason, State, UP_TO_DATE};
+use seedbed_core::domain::{ControlPlane, Machine};
+use seedbed_core::rollout::Upgrade;
+
 use super::live::Live;
-use crate::conditions::{Cause, Conditions, Reason, State, UP_TO_DATE};
-use crate::controllers::machines::status as machine_status;
-use crate::domain::{ControlPlane, Machine};
-use crate::rollout::Upgrade;
+use crate::machines::status as machine_status;
 
 /// Sets the condition from what is left of an upgrade, the version and revision that each machine runs, files that somebody has
 /// edited there, and files that a machine refuses.
@@ -60,16 +61,16 @@ fn left(upgrade: Option<&Upgrade>) -> Option<Cause> {
 #[cfg(test)]
 mod tests {
     use jiff::Timestamp;
+    use seedbed_core::domain::KubeletSource;
+    use seedbed_core::machine::{Account, Deviation, Impact};
+    use seedbed_core::objects::names;
+    use seedbed_core::pki::fixture;
+    use seedbed_core::rollout::MachineAnswers;
+    use seedbed_core::versions::UpgradeStep;
     use serde_json::json;
 
     use super::*;
-    use crate::domain::KubeletSource;
-    use crate::machine::{Account, Deviation, Impact};
     use crate::minimal;
-    use crate::objects::names;
-    use crate::pki::fixture;
-    use crate::rollout::MachineAnswers;
-    use crate::versions::UpgradeStep;
 
     /// The condition for a machine that joined with this revision, which may be outdated. `lacks` has the files that its agent
     /// finds outdated; `None`: it has no agent.

@@ -7,21 +7,21 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::{Patch, PatchParams, PostParams};
 use kube::{Api, ResourceExt};
+use seedbed_clients::etcd::{EtcdApi, EtcdError, MemberEndpoint};
+use seedbed_clients::kube_ext::owner::controller_reference;
+use seedbed_clients::runtime::metrics::Metrics;
+use seedbed_core::crd::EtcdCluster;
+use seedbed_core::membership::{Facts, Operation, Outcome, Step};
+use seedbed_core::objects::etcd_cluster::{label, owner};
+use seedbed_core::objects::names;
 
 use super::memory::Context;
 use super::observed::{BackupRecord, LedgerBackup, Observed};
 use super::plan::{BackupWrite, Members, Plan, Times, plan};
-use crate::controllers::FIELD_MANAGER;
-use crate::controllers::error::Error;
-use crate::controllers::etcd_cluster::probe::endpoint;
-use crate::controllers::fair_limit::Permit;
-use crate::crd::EtcdCluster;
-use crate::etcd::{EtcdApi, EtcdError, MemberEndpoint};
-use crate::kube_ext::owner::controller_reference;
-use crate::membership::{Facts, Operation, Outcome, Step};
-use crate::objects::etcd_cluster::{label, owner};
-use crate::objects::names;
-use crate::runtime::metrics::Metrics;
+use crate::FIELD_MANAGER;
+use crate::error::Error;
+use crate::etcd_cluster::probe::endpoint;
+use crate::fair_limit::Permit;
 
 /// Plans from a round of answers and the history of earlier ones.
 pub fn decide(observed: &Observed, context: &Context<'_>) -> Plan {
@@ -218,10 +218,11 @@ mod tests {
     use std::collections::BTreeSet;
     use std::future::ready;
 
+    use seedbed_clients::etcd::{Asked, EtcdErrorClass, Verified};
+    use seedbed_core::domain::{Access, AccessCall, AccessQuestion, MemberId};
+    use seedbed_core::membership::Answer;
+
     use super::*;
-    use crate::domain::{Access, AccessCall, AccessQuestion, MemberId};
-    use crate::etcd::{Asked, EtcdErrorClass, Verified};
-    use crate::membership::Answer;
 
     /// A member that accepts every change, or refuses every one.
     struct Member {

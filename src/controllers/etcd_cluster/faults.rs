@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use seedbed_core::crd::{EtcdCluster, MemberRole};
+use seedbed_core::objects::etcd_cluster::owner;
 use tokio::time::timeout;
 
 use super::memory::Context;
 use super::observed::Faults;
 use super::probe;
-use crate::controllers::backups::member_reports;
-use crate::crd::{EtcdCluster, MemberRole};
-use crate::objects::etcd_cluster::owner;
+use crate::backups::member_reports;
 
 /// How long an answer stands in for those that fail. Otherwise one slow answer would restart `nodeLoss.timeout`.
 const REMEMBERED: Duration = Duration::from_secs(60);

@@ -10,26 +10,26 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ListMeta, ObjectMeta, Time}
 use kube::api::ListParams;
 use kube::core::{PartialObjectMeta, PartialObjectMetaExt as _, Request};
 use kube::{Resource, ResourceExt};
+use seedbed_clients::etcd::MemberEndpoint;
+use seedbed_clients::kube_ext::guarded::OBJECTS_PER_PAGE;
+use seedbed_clients::kube_ext::owner;
+use seedbed_core::bounds::Bound;
+use seedbed_core::conditions::Reason;
+use seedbed_core::crd::{ControlPlane, EtcdCluster, Ledger};
+use seedbed_core::domain::{AccessCall, sha256_hex, untrusted};
+use seedbed_core::objects::names;
+use seedbed_core::objects::secrets::etcd_user;
+use seedbed_core::versions::etcd_keeps_users_apart;
 use serde::Deserialize;
 
 use super::memory::Context;
 use super::observed::Observed;
 use super::plan::Plan;
 use super::plan::keyspaces::{KeyspaceFacts, Referrer, holder, question};
-use crate::bounds::Bound;
-use crate::conditions::Reason;
-use crate::controllers::error::Error;
-use crate::controllers::etcd_cluster::probe::endpoint;
-use crate::controllers::fair_limit::Permit;
-use crate::controllers::owned_secrets::{self, metadata};
-use crate::crd::{ControlPlane, EtcdCluster, Ledger};
-use crate::domain::{AccessCall, sha256_hex, untrusted};
-use crate::etcd::MemberEndpoint;
-use crate::kube_ext::guarded::OBJECTS_PER_PAGE;
-use crate::kube_ext::owner;
-use crate::objects::names;
-use crate::objects::secrets::etcd_user;
-use crate::versions::etcd_keeps_users_apart;
+use crate::error::Error;
+use crate::etcd_cluster::probe::endpoint;
+use crate::fair_limit::Permit;
+use crate::owned_secrets::{self, metadata};
 
 /// Users and roles that were in order are read again after this time, because somebody may change them.
 const PERIOD: Duration = Duration::from_secs(300);

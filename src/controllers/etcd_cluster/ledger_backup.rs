@@ -4,16 +4,16 @@ use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{Api, ResourceExt};
+use seedbed_clients::kube_ext::owner::{controller_of, is_controlled_by_uid};
+use seedbed_clients::kube_ext::read::get_opt;
+use seedbed_core::bounds::Bound;
+use seedbed_core::crd::EtcdCluster;
+use seedbed_core::objects::etcd_cluster::controller;
+use seedbed_core::objects::names;
 
 use super::observed::LedgerBackup;
-use crate::bounds::Bound;
-use crate::controllers::context::Context;
-use crate::controllers::error::Error;
-use crate::crd::EtcdCluster;
-use crate::kube_ext::owner::{controller_of, is_controlled_by_uid};
-use crate::kube_ext::read::get_opt;
-use crate::objects::etcd_cluster::controller;
-use crate::objects::names;
+use crate::context::Context;
+use crate::error::Error;
 
 /// Reads the ledger ConfigMap.
 pub async fn backup(cluster: &EtcdCluster, context: &Context) -> Result<LedgerBackup, Error> {

@@ -8,39 +8,35 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{Api, ResourceExt};
+use seedbed_clients::kube_ext::read::get_opt;
+use seedbed_clients::own_image::HasAgent as _;
+use seedbed_core::conditions::Reason;
+use seedbed_core::crd::{self, AdoptedSecret};
+use seedbed_core::domain::{EtcdCluster, Machine, NodeName, Problem, ProblemReason};
+use seedbed_core::machine::MachineSpec;
+use seedbed_core::objects::adopted::adopted;
+use seedbed_core::objects::release::{Released, has_member};
+use seedbed_core::objects::{ledger, names};
+use seedbed_core::pki::inventory::of_etcd_cluster;
+use seedbed_core::pki::secret_names::PkiSecret;
+use seedbed_core::pki::state::PkiState;
+use seedbed_core::pki::{Ca, secret_names, valid_until};
+use seedbed_core::resolve::etcd_cluster::{references, resolve};
+use seedbed_core::resolve::fields::{ReferencedData, user_files};
 
 use super::memory::{Context, InOrder};
 use super::plan::machines::{Facts, maker, pki_state, plan, spec};
 use super::plan::rollout::{Live, Published};
 use super::published_spec::{previous, update, uptake};
-use crate::conditions::Reason;
-use crate::controllers::error::{Error, Stop};
-use crate::controllers::machine_secrets::plan::{Blocked, MachineConfigs, Plan};
-use crate::controllers::machine_secrets::writer::{Settings, Written};
-use crate::controllers::machine_secrets::{MachineSecrets, publish, release_machine};
-use crate::controllers::machines::agents::AgentTrust;
-use crate::controllers::owned_secrets::{
-    self, is_nobody_elses, owner_reference, without_false_leftovers,
-};
-use crate::controllers::published_spec::{
-    Previous, PublishedSpec, Refused, is_about_the_spec, store,
-};
-use crate::controllers::references::contents;
-use crate::controllers::unchanged::{self, Fingerprint, Unchanged};
-use crate::crd::{self, AdoptedSecret};
-use crate::domain::{EtcdCluster, Machine, NodeName, Problem, ProblemReason};
-use crate::kube_ext::read::get_opt;
-use crate::machine::MachineSpec;
-use crate::objects::adopted::adopted;
-use crate::objects::release::{Released, has_member};
-use crate::objects::{ledger, names};
-use crate::own_image::HasAgent as _;
-use crate::pki::inventory::of_etcd_cluster;
-use crate::pki::secret_names::PkiSecret;
-use crate::pki::state::PkiState;
-use crate::pki::{Ca, secret_names, valid_until};
-use crate::resolve::etcd_cluster::{references, resolve};
-use crate::resolve::fields::{ReferencedData, user_files};
+use crate::error::{Error, Stop};
+use crate::machine_secrets::plan::{Blocked, MachineConfigs, Plan};
+use crate::machine_secrets::writer::{Settings, Written};
+use crate::machine_secrets::{MachineSecrets, publish, release_machine};
+use crate::machines::agents::AgentTrust;
+use crate::owned_secrets::{self, is_nobody_elses, owner_reference, without_false_leftovers};
+use crate::published_spec::{Previous, PublishedSpec, Refused, is_about_the_spec, store};
+use crate::references::contents;
+use crate::unchanged::{self, Fingerprint, Unchanged};
 
 /// The state of the machines and their Secrets.
 #[derive(Debug)]

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use kube::ResourceExt;
+use seedbed_core::crd::EtcdCluster;
+use seedbed_core::objects::etcd_cluster::{controller, label, owner};
+use seedbed_core::objects::marks::Mark;
+use seedbed_core::objects::names;
 
-use crate::controllers::context::Context;
-use crate::controllers::error::Error;
-use crate::controllers::owned_secrets::marks;
-use crate::crd::EtcdCluster;
-use crate::objects::etcd_cluster::{controller, label, owner};
-use crate::objects::marks::Mark;
-use crate::objects::names;
+use crate::context::Context;
+use crate::error::Error;
+use crate::owned_secrets::marks;
 
 /// The marks as the watch has reported them: good enough to plan a step, but not to take it.
 pub async fn seen(

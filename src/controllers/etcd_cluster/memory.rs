@@ -4,28 +4,28 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kube::ResourceExt;
+use seedbed_clients::etcd::{EtcdApi, EtcdCredentials};
+use seedbed_core::crd::EtcdCluster;
+use seedbed_core::objects::etcd_cluster::{controller, owner};
+use seedbed_core::pki::inventory::OperatorIdentity;
+use seedbed_core::pki::state::FoundCa;
+use seedbed_core::pki::{Ca, secret_names};
 
 use super::observed::{BackupRecord, Faults};
 use super::plan::rollout::Published;
 use super::probe_history::ProbeHistory;
-use crate::controllers::backups::Chores;
-use crate::controllers::context::ObjectContext;
-use crate::controllers::error::Stop;
-use crate::controllers::kept;
-use crate::controllers::machines::MachineMemory;
-use crate::controllers::machines::agents::AgentTrust;
-use crate::controllers::memory::Expiring;
-use crate::controllers::own_certificates::OWN_RENEWAL;
-use crate::controllers::published_spec::Uptake;
-use crate::controllers::requeue::StatusChange;
-use crate::controllers::secret_index::Version;
-use crate::controllers::unchanged::Unchanged;
-use crate::crd::EtcdCluster;
-use crate::etcd::{EtcdApi, EtcdCredentials};
-use crate::objects::etcd_cluster::{controller, owner};
-use crate::pki::inventory::OperatorIdentity;
-use crate::pki::state::FoundCa;
-use crate::pki::{Ca, secret_names};
+use crate::backups::Chores;
+use crate::context::ObjectContext;
+use crate::error::Stop;
+use crate::kept;
+use crate::machines::MachineMemory;
+use crate::machines::agents::AgentTrust;
+use crate::memory::Expiring;
+use crate::own_certificates::OWN_RENEWAL;
+use crate::published_spec::Uptake;
+use crate::requeue::StatusChange;
+use crate::secret_index::Version;
+use crate::unchanged::Unchanged;
 
 /// The ledger ConfigMap is read again after this time, because somebody may delete it.
 const BACKUP_PERIOD: Duration = Duration::from_secs(60);
@@ -172,11 +172,11 @@ impl Context<'_> {
 #[cfg(test)]
 mod tests {
     use jiff::SignedDuration;
+    use seedbed_clients::runtime::clock::Clock;
 
     use super::*;
-    use crate::controllers::context::tests::alone;
-    use crate::controllers::own_certificates::tests::old_ca;
-    use crate::runtime::clock::Clock;
+    use crate::context::tests::alone;
+    use crate::own_certificates::tests::old_ca;
 
     /// Members would refuse it, and all of them would look as if they were down.
     #[tokio::test]

@@ -26,25 +26,26 @@ pub(crate) use ledger_backup::tests::is_read as ledger_is_read;
 pub(crate) use plan::tests as plan_tests;
 mod restoring;
 mod rollout;
-mod status;
-mod wording;
-
-pub(super) use observe::serving_clusters;
-pub use observed::BackupRecord;
-pub(crate) use observed::ledger_text;
-pub use plan::inputs::announcements_are_over;
-pub(crate) use plan::inputs::machines_in;
-pub use plan::keyspaces::shared;
-#[cfg(test)]
-pub use plan::keyspaces::tests::recorded_of;
-pub use plan::membership::words as operation_in_words;
-pub(crate) use status::SMALL_DB_BYTES;
-pub(crate) use wording::{decision_in_words, plain_reason};
+pub(crate) mod status;
+pub(crate) mod wording;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use kube::ResourceExt;
+pub(super) use observe::serving_clusters;
+pub use observed::BackupRecord;
+pub use plan::inputs::announcements_are_over;
+pub use plan::keyspaces::shared;
+#[cfg(test)]
+pub use plan::keyspaces::tests::recorded_of;
+pub use plan::membership::words as operation_in_words;
+use seedbed_core::conditions::first_to_expire;
+use seedbed_core::crd::EtcdCluster;
+use seedbed_core::objects::etcd_cluster::{orphaned, owner};
+use seedbed_core::objects::hold::Hold;
+use seedbed_core::objects::ledger_backup::ledger_text;
+use seedbed_core::objects::{ledger, names};
 
 use self::machines::Machines;
 use self::memory::Context;
@@ -54,12 +55,7 @@ use self::plan::{BackupWrite, Members, Plan};
 use super::error::Error;
 use super::kept;
 use super::write_status::{Fence, write_status};
-use crate::conditions::first_to_expire;
-use crate::controllers::fair_limit::Permit;
-use crate::crd::EtcdCluster;
-use crate::objects::etcd_cluster::orphaned;
-use crate::objects::hold::Hold;
-use crate::objects::{ledger, names};
+use crate::fair_limit::Permit;
 
 /// Requeue time of a paused cluster.
 const IDLE_PERIOD: Duration = Duration::from_secs(600);
@@ -147,7 +143,7 @@ pub async fn reconcile(
 
 /// Sets the metrics that the status does not have, or not as they are now.
 fn measure(observed: &Observed, machines: Option<&Machines>, context: &Context<'_>) {
-    use crate::runtime::metrics::ObjectGauge::{DatabaseQuota, DatabaseSize};
+    use seedbed_clients::runtime::metrics::ObjectGauge::{DatabaseQuota, DatabaseSize};
 
     let (uid, metrics) = (observed.cluster.uid().unwrap_or_default(), &context.metrics);
     if let Some(machines) = machines {
@@ -217,14 +213,3 @@ async fn update_status(
     }
     Ok((stored, changed))
 }
-
-// Paths that earlier releases had.
-#[doc(hidden)]
-pub use {
-    self::observed::BackupRecord as MirrorRecord,
-    crate::objects::{
-        etcd_cluster::owner,
-        marks::{Mark, marked},
-    },
-    crate::resolve::etcd_cluster as resolve,
-};

@@ -8,20 +8,20 @@ use futures::{TryStreamExt as _, future};
 use k8s_openapi::api::core::v1::Secret;
 use kube::core::PartialObjectMeta;
 use kube::{Api, Resource, ResourceExt};
+use seedbed_clients::kube_ext::owner::is_controlled_by_uid;
+use seedbed_clients::kube_ext::read::{get, get_each, get_opt};
+use seedbed_core::crd::{EtcdCluster, Ledger, Machine};
+use seedbed_core::membership::{MemberViews, founders};
+use seedbed_core::objects::etcd_cluster::{controller, owner};
+use seedbed_core::objects::ledger as read;
+use seedbed_core::pki::{Ca, secret_names};
 
 use super::ledger_backup::backup;
 use super::memory::Context;
 use super::observed::{LedgerBackup, Observed, ledger_of};
 use super::{faults, keyspaces, marks, probe};
-use crate::controllers::error::{Error, Stop};
-use crate::controllers::fair_limit::Permit;
-use crate::crd::{EtcdCluster, Ledger, Machine};
-use crate::kube_ext::owner::is_controlled_by_uid;
-use crate::kube_ext::read::{get, get_each, get_opt};
-use crate::membership::{MemberViews, founders};
-use crate::objects::etcd_cluster::{controller, owner};
-use crate::objects::ledger as read;
-use crate::pki::{Ca, secret_names};
+use crate::error::{Error, Stop};
+use crate::fair_limit::Permit;
 
 /// The object, read live unless the `watched` one will do. Machine configs follow from the ledger, so it will not if this
 /// controller publishes them.
@@ -95,8 +95,8 @@ pub async fn observe(
 /// The cluster IDs of those members that have a leader. For other controllers, which have no memory of `cluster`.
 pub async fn serving_clusters(
     cluster: &EtcdCluster,
-    shared: &crate::controllers::context::Context,
-) -> Result<Vec<crate::domain::ClusterId>, Error> {
+    shared: &crate::context::Context,
+) -> Result<Vec<seedbed_core::domain::ClusterId>, Error> {
     let memory = super::memory::Memory::default();
     let etcd = match Context::new(shared, &memory).connect(cluster).await {
         Ok(etcd) => etcd,

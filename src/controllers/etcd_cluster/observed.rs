@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use serde::{Deserialize, Serialize};
+use seedbed_core::crd::{EtcdCluster, Ledger};
+use seedbed_core::domain::MemberId;
+use seedbed_core::machine::member::MemberFault;
+use seedbed_core::membership::{MemberView, MemberViews};
+use seedbed_core::objects::ledger as read;
+pub use seedbed_core::objects::ledger_backup::BackupRecord;
+use seedbed_core::objects::marks::Mark;
 
 use super::plan::keyspaces::KeyspaceFacts;
-use crate::crd::{EtcdCluster, Ledger};
-use crate::domain::MemberId;
-use crate::machine::member::MemberFault;
-use crate::membership::{LedgerRecord, MemberView, MemberViews};
-use crate::objects::ledger as read;
-use crate::objects::marks::Mark;
 
 /// Why members do not start, by their names.
 pub type Faults = BTreeMap<String, MemberFault>;
@@ -117,38 +117,6 @@ impl LedgerBackup {
             Self::Missing | Self::LeftOver | Self::Unreadable(_) => None,
         }
     }
-}
-
-/// What the ledger ConfigMap holds: enough to restore a status that was lost.
-#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
-pub struct BackupRecord {
-    /// Founders, token and cluster ID.
-    #[serde(flatten)]
-    pub founding: LedgerRecord,
-    /// Absent from records of the first release.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub ledger: Option<Ledger>,
-    /// The store's revision before it went back, until a person accepts the loss.
-    #[serde(
-        default,
-        rename = "lostRevision",
-        skip_serializing_if = "Option::is_none"
-    )]
-    pub lost_revision: Option<i64>,
-}
-
-/// What the ledger ConfigMap of a cluster holds according to its status; `None` before the founding.
-pub(crate) fn ledger_text(cluster: &EtcdCluster) -> Option<String> {
-    let (status, ledger) = (cluster.status.as_ref()?, read::founded(Some(cluster))?);
-    let record = BackupRecord {
-        founding: LedgerRecord {
-            founding: ledger.founding.clone()?,
-            cluster_id: status.cluster_id.clone(),
-        },
-        ledger: Some(ledger.clone()),
-        lost_revision: status.lost_revision,
-    };
-    serde_json::to_string(&record).ok()
 }
 
 /// The ledger in the status, or else the one in the ConfigMap.

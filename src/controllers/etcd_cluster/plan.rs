@@ -15,17 +15,17 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use jiff::Timestamp;
-
-use self::membership::Membership;
-use super::observed::{BackupRecord, LedgerBackup, Observed};
-use crate::controllers::requeue::pause;
-use crate::crd::{EtcdClusterStatus, Founding, Ledger};
-use crate::domain::ClusterId;
-use crate::membership::{
+use seedbed_core::crd::{EtcdClusterStatus, Founding, Ledger};
+use seedbed_core::domain::ClusterId;
+use seedbed_core::membership::{
     FoundingFacts, FoundingStep, Freeze, History, Identity, LedgerRecord, MemberHealth, Operation,
     founders, founding_step, health, identity,
 };
-use crate::objects::ledger::{members as recorded_members, slots};
+use seedbed_core::objects::ledger::{members as recorded_members, slots};
+
+use self::membership::Membership;
+use super::observed::{BackupRecord, LedgerBackup, Observed};
+use crate::requeue::pause;
 
 /// What to do, and what is known.
 #[derive(Debug)]
@@ -370,7 +370,7 @@ fn count(observed: &Observed, membership: Option<&Membership>, ledger: &Ledger) 
     let voters: Vec<_> = members
         .filter(|view| !learner(&view.name) && !is_removed(&view.name))
         .collect();
-    let healthy = |view: &&&crate::membership::MemberView| {
+    let healthy = |view: &&&seedbed_core::membership::MemberView| {
         health(view, &observed.views) == MemberHealth::Healthy
     };
     (voters.len(), voters.iter().filter(healthy).count())

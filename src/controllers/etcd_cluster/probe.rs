@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use seedbed_clients::dialer::Dialer;
+use seedbed_clients::etcd::{EtcdApi, MemberEndpoint};
+use seedbed_core::crd::{Ledger, Machine};
+use seedbed_core::domain::{HostPort, MemberId, client_url};
+use seedbed_core::membership::{MemberView, MemberViews};
 
-use crate::controllers::dialer::Dialer;
-use crate::controllers::machines::served::KUBELET_PORT;
-use crate::crd::{Ledger, Machine};
-use crate::domain::{HostPort, MemberId, client_url};
-use crate::etcd::{EtcdApi, MemberEndpoint};
-use crate::membership::{MemberView, MemberViews};
+use crate::machines::served::KUBELET_PORT;
 
 /// How long a machine may take to accept a connection.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -29,7 +29,7 @@ pub struct Expected {
 
 /// The members of the ledger, in its order.
 pub fn members(ledger: &Ledger) -> Vec<Expected> {
-    let members = crate::objects::ledger::members(ledger);
+    let members = seedbed_core::objects::ledger::members(ledger);
     let expected = members.map(|member| Expected {
         machine: member.slot.machine.clone(),
         name: member.name,

@@ -5,8 +5,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use jiff::Timestamp;
-
-use crate::membership::History;
+use seedbed_core::membership::History;
 
 /// The history of one cluster.
 #[derive(Default)]

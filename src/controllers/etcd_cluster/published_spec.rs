@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
+use seedbed_clients::own_image::HasAgent as _;
+use seedbed_core::crd::EtcdCluster;
+use seedbed_core::domain;
+use seedbed_core::objects::names;
+use seedbed_core::resolve::etcd_cluster::resolve;
+use seedbed_core::resolve::fields::ReferencedData;
 
-use crate::controllers::published_spec::{Previous, PublishedSpec, Snapshot, Uptake};
-use crate::crd::EtcdCluster;
-use crate::domain;
-use crate::objects::names;
-use crate::own_image::HasAgent as _;
-use crate::resolve::etcd_cluster::resolve;
-use crate::resolve::fields::ReferencedData;
+use crate::published_spec::{Previous, PublishedSpec, Snapshot, Uptake};
 
 /// How far the machines are with what was last published.
 pub fn uptake(object: &EtcdCluster) -> Uptake {

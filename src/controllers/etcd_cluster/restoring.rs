@@ -2,15 +2,15 @@
 
 use kube::api::PostParams;
 use kube::{Api, ResourceExt};
+use seedbed_clients::kube_ext::read::get_opt;
+use seedbed_core::crd::{EtcdCluster, EtcdRestore};
+use seedbed_core::membership::History;
+use seedbed_core::objects::names::ANNOTATION_RESTORING;
 
 use super::memory::Context;
 use super::status;
-use crate::controllers::error::Error;
-use crate::controllers::write_status::{Fence, write_status};
-use crate::crd::{EtcdCluster, EtcdRestore};
-use crate::kube_ext::read::get_opt;
-use crate::membership::History;
-use crate::objects::names::ANNOTATION_RESTORING;
+use crate::error::Error;
+use crate::write_status::{Fence, write_status};
 
 /// Reports the restore of this name, or removes its annotation if somebody has deleted it halfway.
 pub async fn hold(

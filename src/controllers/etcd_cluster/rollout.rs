@@ -4,21 +4,21 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use seedbed_core::crd::EtcdCluster;
+use seedbed_core::domain::NodeName;
+use seedbed_core::machine::{LackingFile, MachineSpec};
+use seedbed_core::objects::marks::Mark;
+use seedbed_core::rollout::MachineAnswers;
+use seedbed_core::rollout::group::GroupMachine;
 
 use super::machines::desired;
 use super::marks;
 use super::memory::{Context, InOrder};
 use super::observed::Observed;
 use super::plan::rollout::{Live, Published, group, policy, restarts};
-use crate::controllers::error::{Error, Stop};
-use crate::controllers::fair_limit::Permit;
-use crate::controllers::machines::{Driver, Servers, Source};
-use crate::crd::EtcdCluster;
-use crate::domain::NodeName;
-use crate::machine::{LackingFile, MachineSpec};
-use crate::objects::marks::Mark;
-use crate::rollout::MachineAnswers;
-use crate::rollout::group::GroupMachine;
+use crate::error::{Error, Stop};
+use crate::fair_limit::Permit;
+use crate::machines::{Driver, Servers, Source};
 
 /// Probes the machines, and changes the next one.
 pub async fn roll_out(

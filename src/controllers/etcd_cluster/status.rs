@@ -5,10 +5,20 @@ mod members;
 mod progress;
 pub mod standalone;
 
-pub(crate) use members::SMALL_DB_BYTES;
-
 use jiff::Timestamp;
 use kube::ResourceExt;
+pub use members::SMALL_DB_BYTES;
+use seedbed_clients::kube_ext::events::EventSpec;
+use seedbed_core::conditions::set_backed_up;
+use seedbed_core::conditions::{
+    AVAILABLE, BACKED_UP, Conditions, ETCD_HEALTHY, EventReason, FOUNDED, MEMBERSHIP_SETTLED,
+    ODD_MEMBERS, PAUSED, QUORUM_HEALTHY, READY, RECONCILING, Reason, STALLED, without_probes,
+};
+use seedbed_core::crd::{EtcdCluster, EtcdClusterStatus};
+use seedbed_core::membership::quorum;
+use seedbed_core::objects::etcd_cluster::{label, owner};
+use seedbed_core::objects::hold::Hold;
+use seedbed_core::objects::{adopted, names};
 
 use self::members::rows;
 use self::progress::{is_whole, progress, trouble};
@@ -17,18 +27,7 @@ use super::observed::Observed;
 use super::plan::Plan;
 use super::plan::membership::{Membership, with_new_decisions};
 use super::wording::decision_in_words;
-use crate::conditions::{
-    AVAILABLE, BACKED_UP, Conditions, ETCD_HEALTHY, EventReason, FOUNDED, MEMBERSHIP_SETTLED,
-    ODD_MEMBERS, PAUSED, QUORUM_HEALTHY, READY, RECONCILING, Reason, STALLED, without_probes,
-};
-use crate::controllers::backups::set_condition;
-use crate::controllers::write_status::count;
-use crate::crd::{EtcdCluster, EtcdClusterStatus};
-use crate::kube_ext::events::EventSpec;
-use crate::membership::quorum;
-use crate::objects::etcd_cluster::{label, owner};
-use crate::objects::hold::Hold;
-use crate::objects::{adopted, names};
+use crate::write_status::count;
 
 const TYPES: &[&str] = &[
     READY,
@@ -108,7 +107,9 @@ pub fn status(
         adopted,
         backup: stored.backup.clone(),
         kept: stored.kept.clone(),
-        operator_lease: machines.and(crate::runtime::lease::OWN.get()).cloned(),
+        operator_lease: machines
+            .and(seedbed_clients::runtime::lease::OWN.get())
+            .cloned(),
         ledger: Some(plan.ledger.clone()),
         pending_operation: match membership {
             Some(membership) => membership.pending.clone(),
@@ -198,7 +199,7 @@ pub fn with_conditions(
 ) -> (EtcdClusterStatus, Vec<EventSpec>) {
     let stored = cluster.status.clone().unwrap_or_default();
     conditions.keep_unknown(&without_probes(&stored.conditions));
-    set_condition(
+    set_backed_up(
         &mut conditions,
         cluster.spec.backup.as_ref(),
         stored.backup.as_ref(),

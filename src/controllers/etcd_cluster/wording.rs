@@ -1,7 +1,7 @@
 //! Steps of the membership in plain English, for conditions, events and the dashboard. The status stores them with member IDs and
 //! rules, which `seedbed explain` shows. Pure.
 
-use crate::crd::Decision;
+use seedbed_core::crd::Decision;
 
 /// The `because` of a step that has ended.
 pub(super) const VERIFIED: &str = "verified by the list of members";
@@ -60,7 +60,7 @@ pub(super) fn is_wait(why: &str) -> bool {
 }
 
 /// The `because` of a stored decision, for people.
-pub(crate) fn plain_reason(because: &str) -> &str {
+pub fn plain_reason(because: &str) -> &str {
     if because == CLOSED {
         "the restart is over"
     } else {
@@ -69,10 +69,7 @@ pub(crate) fn plain_reason(because: &str) -> &str {
 }
 
 /// A stored decision as one sentence. `machine` finds the machine of a member ID.
-pub(crate) fn decision_in_words(
-    decision: &Decision,
-    machine: impl Fn(&str) -> Option<String>,
-) -> String {
+pub fn decision_in_words(decision: &Decision, machine: impl Fn(&str) -> Option<String>) -> String {
     let phrase = Phrase::of(&decision.step, machine);
     let because = decision.because.as_str();
     if decision.held_by.is_some() {
@@ -92,9 +89,10 @@ pub(crate) fn decision_in_words(
 
 #[cfg(test)]
 mod tests {
+    use seedbed_core::domain::MemberId;
+    use seedbed_core::membership::Step;
+
     use super::*;
-    use crate::domain::MemberId;
-    use crate::membership::Step;
 
     fn told(step: &Step, because: &str, held_by: Option<&str>) -> String {
         let decision = Decision {

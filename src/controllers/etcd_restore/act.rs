@@ -2,21 +2,21 @@
 
 use kube::api::PostParams;
 use kube::{Api, ResourceExt};
+use seedbed_core::crd::{EtcdCluster, RestoreMachine, RestorePlan};
+use seedbed_core::domain::peer_url;
+use seedbed_core::machine::restore::{RestoreTask, Staging};
+use seedbed_core::objects::names;
 
 use super::observe::Observed;
 use super::orders::{order, prefixes, tidy};
 use super::plan::{new_ids, token};
 use super::status::Progress;
 use super::{IDLE, WAITING, source, steps};
-use crate::controllers::FIELD_MANAGER;
-use crate::controllers::error::{Error, Stop};
-use crate::controllers::etcd_cluster::plan::restored::refounded;
-use crate::controllers::etcd_cluster::probe::endpoint;
-use crate::controllers::write_status::{Fence, write_status};
-use crate::crd::{EtcdCluster, RestoreMachine, RestorePlan};
-use crate::domain::peer_url;
-use crate::machine::restore::{RestoreTask, Staging};
-use crate::objects::names;
+use crate::FIELD_MANAGER;
+use crate::error::{Error, Stop};
+use crate::etcd_cluster::plan::restored::refounded;
+use crate::etcd_cluster::probe::endpoint;
+use crate::write_status::{Fence, write_status};
 
 type Done = Result<(), Stop<String>>;
 

@@ -7,16 +7,23 @@
 
 mod act;
 mod observe;
-pub(crate) mod orders;
-pub(crate) mod plan;
+#[doc(hidden)]
+pub mod orders;
+#[doc(hidden)]
+pub mod plan;
 mod source;
-pub(crate) mod status;
-pub(crate) mod steps;
+#[doc(hidden)]
+pub mod status;
+#[doc(hidden)]
+pub mod steps;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use kube::ResourceExt;
+use seedbed_core::crd::{EtcdRestore, RestorePhase, RestorePlan};
+use seedbed_core::machine::restore::RestoreTask;
+use seedbed_core::objects::names;
 
 use self::observe::Observed;
 use self::plan::{Proposal, Source};
@@ -25,9 +32,6 @@ use self::steps::Step;
 use super::error::{Error, Stop};
 use super::etcd_cluster::memory::Context;
 use super::fair_limit::Permit;
-use crate::crd::{EtcdRestore, RestorePhase, RestorePlan};
-use crate::machine::restore::RestoreTask;
-use crate::objects::names;
 
 /// Deadline of one reconcile, which may send a whole snapshot.
 pub const DEADLINE: Duration = Duration::from_hours(2);

@@ -5,31 +5,30 @@ use std::collections::BTreeSet;
 use futures::future::join_all;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
+use seedbed_clients::kube_ext::guarded::OBJECTS_PER_PAGE;
+use seedbed_clients::kube_ext::owner::is_controlled_by;
+use seedbed_clients::kube_ext::read::{get, get_opt, list};
+use seedbed_clients::workload::client::{CALL_DEADLINE, is_of_another_ca};
+use seedbed_core::crd::rules::AGENT_PORT;
+use seedbed_core::crd::{
+    ControlPlane, EtcdCluster, EtcdRestore, RestorePhase, RestorePlan, RestoreRole, RestoredKind,
+};
+use seedbed_core::domain::{AgentServer, HostPort, peer_url};
+use seedbed_core::machine::restore::{ROUTE, RestoreReport};
+use seedbed_core::objects::etcd_cluster::owner;
+use seedbed_core::objects::hold::Hold;
+use seedbed_core::objects::{ledger, names};
+use seedbed_core::pki::Ca;
+use seedbed_core::pki::state::FoundCa;
 
 use super::orders::Agents;
 use super::plan::{Seen, founder, new_ids, token};
 use super::steps::Facts;
-use crate::controllers::error::{Error, Stop};
-use crate::controllers::etcd_cluster::memory::Context;
-use crate::controllers::etcd_cluster::{marks, probe};
-use crate::controllers::machines::agents::AgentTrust;
-use crate::controllers::machines::served::KUBELET_PORT;
-use crate::controllers::self_hosted::is_self_hosted;
-use crate::crd::rules::AGENT_PORT;
-use crate::crd::{
-    ControlPlane, EtcdCluster, EtcdRestore, RestorePhase, RestorePlan, RestoreRole, RestoredKind,
-};
-use crate::domain::{AgentServer, HostPort, peer_url};
-use crate::kube_ext::guarded::OBJECTS_PER_PAGE;
-use crate::kube_ext::owner::is_controlled_by;
-use crate::kube_ext::read::{get, get_opt, list};
-use crate::machine::restore::{ROUTE, RestoreReport};
-use crate::objects::etcd_cluster::owner;
-use crate::objects::hold::Hold;
-use crate::objects::{ledger, names};
-use crate::pki::Ca;
-use crate::pki::state::FoundCa;
-use crate::workload::client::{CALL_DEADLINE, is_of_another_ca};
+use crate::error::{Error, Stop};
+use crate::etcd_cluster::memory::Context;
+use crate::etcd_cluster::{marks, probe};
+use crate::machines::agents::AgentTrust;
+use crate::machines::served::KUBELET_PORT;
 
 /// Most restores of a namespace that are compared with this one.
 const MOST_RESTORES: usize = 1024;
@@ -252,7 +251,11 @@ pub async fn check_turn(observed: &Observed<'_>) -> Result<(), Stop<String>> {
     let (name, status) = (cluster.name_any(), cluster.status.as_ref());
     let obstacle = if status.is_none_or(|status| status.cluster_id.is_none()) {
         "has never run; if the seed was lost, delete it and run seedbed move --from-backup"
-    } else if observed.control_plane.as_ref().is_some_and(is_self_hosted) {
+    } else if observed
+        .control_plane
+        .as_ref()
+        .is_some_and(ControlPlane::is_self_hosted)
+    {
         "runs this operator, which would stop with it; run seedbed restore -f with its manifest"
     } else {
         ""

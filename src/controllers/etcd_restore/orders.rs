@@ -2,22 +2,26 @@
 
 use futures::TryStreamExt;
 use futures::future::try_join_all;
+use seedbed_clients::backup::Content;
+use seedbed_clients::etcd::{EtcdApi, EtcdError, MemberEndpoint};
+use seedbed_core::bounds::Bound;
+use seedbed_core::crd::{ControlPlane, EtcdCluster, RestoreMachine};
+use seedbed_core::domain::{Keyspace, untrusted};
+use seedbed_core::machine::restore::{ROUTE, RestoreOrder, RestoreTask};
+use seedbed_core::manifests::ArgOwner;
+use seedbed_core::objects::ledger;
 
 use super::plan::Seen;
-use crate::backup::Content;
-use crate::bounds::Bound;
-use crate::crd::{ControlPlane, EtcdCluster, RestoreMachine};
-use crate::domain::{Keyspace, untrusted};
-use crate::etcd::{EtcdApi, EtcdError, MemberEndpoint};
-use crate::machine::restore::{ROUTE, RestoreOrder, RestoreTask};
-use crate::manifests::ArgOwner;
-use crate::objects::ledger;
 
 /// How often an order or a part of a snapshot is sent. A busy agent may need longer for its answer than a connection lasts.
 const TRIES: usize = 3;
 
 /// The agents of the machines in a restore. Errors are for people.
-pub(crate) trait Agents {
+#[expect(
+    async_fn_in_trait,
+    reason = "only the futures of the operator have to be Send"
+)]
+pub trait Agents {
     /// UID of the restore.
     fn uid(&self) -> String;
 
@@ -33,11 +37,7 @@ pub(crate) trait Agents {
 }
 
 /// Asks the agent of a machine for a task, on the member that it has just reported.
-pub(crate) async fn order(
-    agents: &impl Agents,
-    machine: &str,
-    task: RestoreTask,
-) -> Result<(), String> {
+pub async fn order(agents: &impl Agents, machine: &str, task: RestoreTask) -> Result<(), String> {
     let seen = agents.machines().iter().find(|seen| seen.name == machine);
     let member = seen.and_then(|seen| seen.report.as_ref().ok()?.member.clone());
     let (Some(seen), Some(member)) = (seen, member) else {
@@ -67,7 +67,7 @@ async fn insist(
     agents.call(address, request()).await.map(drop)
 }
 
-pub(crate) async fn stop(agents: &impl Agents, machines: &[String]) -> Result<(), String> {
+pub async fn stop(agents: &impl Agents, machines: &[String]) -> Result<(), String> {
     let orders = machines
         .iter()
         .map(|machine| order(agents, machine, RestoreTask::Stop));
@@ -75,7 +75,7 @@ pub(crate) async fn stop(agents: &impl Agents, machines: &[String]) -> Result<()
 }
 
 /// Sends a snapshot to the founder's agent, in parts that fit into its short connections.
-pub(crate) async fn send(
+pub async fn send(
     agents: &impl Agents,
     mut snapshot: Content,
     founder: &RestoreMachine,
@@ -102,7 +102,7 @@ pub(crate) async fn send(
 
 /// Disarms the alarms of old members, which came with the data. After a backup, also deletes the bootstrap tokens under its
 /// `prefixes`, because any of them may have been revoked since. NodePools create those again that they need.
-pub(crate) async fn tidy(
+pub async fn tidy(
     etcd: &dyn EtcdApi,
     member: &MemberEndpoint,
     prefixes: Option<Vec<String>>,
@@ -119,7 +119,7 @@ pub(crate) async fn tidy(
 }
 
 /// `--etcd-prefix` of every control plane that uses a cluster. `owner` is that of a stacked one.
-pub(crate) fn prefixes(cluster: &EtcdCluster, owner: Option<&ControlPlane>) -> Vec<String> {
+pub fn prefixes(cluster: &EtcdCluster, owner: Option<&ControlPlane>) -> Vec<String> {
     let api_server = owner.and_then(|of| of.spec.api_server.as_ref());
     let arguments = api_server
         .into_iter()

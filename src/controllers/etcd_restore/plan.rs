@@ -6,15 +6,15 @@ use std::collections::BTreeSet;
 use aws_lc_rs::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 use jiff::Timestamp;
 use kube::ResourceExt;
-
-use crate::controllers::etcd_cluster::plan::inputs::last_generation;
-use crate::crd::{
+use seedbed_core::crd::{
     EtcdCluster, EtcdRestore, RestoreMachine, RestorePhase, RestorePlan, RestoreRole,
 };
-use crate::domain::{ClusterId, MemberId, peer_url, rfc3339, sha256_hex};
-use crate::machine::restore::RestoreReport;
-use crate::membership::{machine_and_generation, quorum};
-use crate::objects::ledger;
+use seedbed_core::domain::{ClusterId, MemberId, peer_url, rfc3339, sha256_hex};
+use seedbed_core::machine::restore::RestoreReport;
+use seedbed_core::membership::{machine_and_generation, quorum};
+use seedbed_core::objects::ledger;
+
+use crate::etcd_cluster::plan::inputs::last_generation;
 
 /// A machine, as it answers now.
 #[derive(Clone, Debug)]
@@ -337,7 +337,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::controllers::etcd_cluster::plan::restored::refounded;
+    use crate::etcd_cluster::plan::restored::refounded;
     use crate::minimal;
 
     #[test]

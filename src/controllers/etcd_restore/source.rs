@@ -5,23 +5,23 @@ use jiff::SignedDuration;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{DeleteParams, Patch, PatchParams};
 use kube::{Api, ResourceExt};
+use seedbed_clients::backup::{self, Identities, Manifest, Store};
+use seedbed_clients::capsule::Capsule;
+use seedbed_clients::kube_ext::owner::controller_of;
+use seedbed_clients::kube_ext::read::get_opt;
+use seedbed_core::bounds::Bound;
+use seedbed_core::crd::{ControlPlane, RestoreMachine, RestorePlan, RestoredBackup};
+use seedbed_core::domain::KubeVersion;
+use seedbed_core::objects::kept::Keyed;
+use seedbed_core::resolve::control_plane::known_version;
+use seedbed_core::versions::etcd_minor;
 use serde_json::json;
 
 use super::observe::Observed;
 use super::orders;
 use super::plan::Source;
-use crate::backup::{self, Identities, Manifest, Store};
-use crate::bounds::Bound;
-use crate::capsule::Capsule;
-use crate::controllers::backups;
-use crate::controllers::error::{Error, Stop};
-use crate::crd::{ControlPlane, RestoreMachine, RestorePlan, RestoredBackup};
-use crate::domain::KubeVersion;
-use crate::kube_ext::owner::controller_of;
-use crate::kube_ext::read::get_opt;
-use crate::objects::kept::Keyed;
-use crate::resolve::control_plane::known_version;
-use crate::versions::etcd_minor;
+use crate::backups;
+use crate::error::{Error, Stop};
 
 /// Key of the identity in its Secret.
 const IDENTITY: &str = "identity";
@@ -63,7 +63,7 @@ pub async fn proven(
         return Err(Stop::At(format!(
             "backup {name} is of etcd {}, which the cluster's etcd {runs} cannot read; choose an older backup, or set the \
              version that the cluster had then",
-            crate::domain::show(made_by)
+            seedbed_core::domain::show(made_by)
         )));
     }
     while content.try_next().await.map_err(unusable)?.is_some() {}
@@ -150,7 +150,7 @@ async fn open(
 }
 
 fn unusable(error: backup::Error) -> Stop<String> {
-    Stop::At(crate::domain::untrusted(
+    Stop::At(seedbed_core::domain::untrusted(
         &error.to_string(),
         Bound::UntrustedMessage.limit(),
     ))
@@ -218,7 +218,7 @@ pub async fn back_up(observed: &Observed<'_>) -> Option<String> {
             taken.map(|taken| format!("To undo this restore, restore backup {}.", taken.name))
         }
         Err(why) => {
-            let why = crate::domain::untrusted(&why, Bound::RowMessage.limit());
+            let why = seedbed_core::domain::untrusted(&why, Bound::RowMessage.limit());
             Some(format!(
                 "Keep the old data for now, because it has no backup: {why}"
             ))

@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use kube::ResourceExt;
+use seedbed_clients::kube_ext::events::EventSpec;
+use seedbed_core::conditions::{Conditions, READY, RECONCILING, Reason, STALLED};
+use seedbed_core::crd::{EtcdRestore, EtcdRestoreStatus, RestorePhase, RestorePlan, RestoreRole};
+use seedbed_core::objects::names::ANNOTATION_APPROVE;
 
 use super::{FAILED, WAITING, WORKING};
-use crate::conditions::{Conditions, READY, RECONCILING, Reason, STALLED};
-use crate::controllers::context::Context;
-use crate::controllers::error::Error;
-use crate::controllers::write_status::{Fence, write_status};
-use crate::crd::{EtcdRestore, EtcdRestoreStatus, RestorePhase, RestorePlan, RestoreRole};
-use crate::kube_ext::events::EventSpec;
-use crate::objects::names::ANNOTATION_APPROVE;
+use crate::context::Context;
+use crate::error::Error;
+use crate::write_status::{Fence, write_status};
 
 /// The outcome of one reconcile.
 pub enum Progress {
@@ -57,7 +57,7 @@ pub async fn write(
 }
 
 /// The new status, and events about what has changed.
-pub(crate) fn status(
+pub fn status(
     restore: &EtcdRestore,
     progress: Progress,
     now: Timestamp,

@@ -3,9 +3,10 @@
 //! Nothing stops before the new data is staged. Nothing starts before every old member has stopped or is off, and the ledger has
 //! the new cluster. Only the founder of the plan ever starts it.
 
+use seedbed_core::crd::{RestoreMachine, RestorePlan, RestoreRole};
+use seedbed_core::machine::restore::RestoreReport;
+
 use super::plan::Seen;
-use crate::crd::{RestoreMachine, RestorePlan, RestoreRole};
-use crate::machine::restore::RestoreReport;
 
 /// What the next step depends on.
 pub struct Facts<'a> {

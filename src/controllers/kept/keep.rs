@@ -6,21 +6,21 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::PostParams;
 use kube::{Api, ResourceExt};
+use seedbed_clients::kube_ext::owner::is_controlled_by;
+use seedbed_clients::kube_ext::read::get_opt;
+use seedbed_clients::own_image;
+use seedbed_core::bounds::Bound;
+use seedbed_core::crd::KeptStatus;
+use seedbed_core::domain::untrusted;
+use seedbed_core::objects::kept::{self, Kept};
 use sha2::{Digest as _, Sha256};
 
 use super::{Memory, Stored};
-use crate::bounds::Bound;
-use crate::controllers::context::{Context, ObjectContext};
-use crate::controllers::error::{Error, ErrorClass};
-use crate::controllers::owned_secrets::{self, owner_reference};
-use crate::controllers::secret_index::SecretIndex;
-use crate::controllers::write_status::{Fence, write_status};
-use crate::crd::KeptStatus;
-use crate::domain::untrusted;
-use crate::kube_ext::owner::is_controlled_by;
-use crate::kube_ext::read::get_opt;
-use crate::objects::kept::{self, Kept};
-use crate::own_image;
+use crate::context::{Context, ObjectContext};
+use crate::error::{Error, ErrorClass};
+use crate::owned_secrets::{self, owner_reference};
+use crate::secret_index::SecretIndex;
+use crate::write_status::{Fence, write_status};
 
 /// A copy is read again after this time, because somebody may have deleted it.
 const PERIOD: Duration = Duration::from_secs(3600);

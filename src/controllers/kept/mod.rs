@@ -11,13 +11,13 @@ use std::fmt::Debug;
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::Resource;
+use seedbed_clients::kube_ext::read::Foreign;
+use seedbed_core::objects::kept::Keyed;
 use serde::Serialize;
 
 pub(crate) use self::keep::keep;
 pub(crate) use self::take_back::take_back;
 use super::memory::Expiring;
-use crate::kube_ext::read::Foreign;
-use crate::objects::kept::Keyed;
 
 /// What is remembered of an object's copies between reconciles.
 #[derive(Default)]

@@ -10,19 +10,19 @@ pub mod writer;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Resource, ResourceExt};
+use seedbed_clients::kube_ext::owner;
+use seedbed_clients::kube_ext::read::get_opt;
+use seedbed_core::conditions::{EventReason, Reason};
+use seedbed_core::domain::{NodeName, Problem, ProblemReason};
+use seedbed_core::objects::release;
+use seedbed_core::pki::secret_names;
+use seedbed_core::rollout::Act;
 
 use self::plan::{Blocked, MachineConfigs, Plan, Write};
 use self::writer::{Settings, Writer, Written};
 use super::context::{Context, ObjectContext};
 use super::error::{Error, Stop};
 use super::owned_secrets::{OwnedSecrets, owner_reference};
-use crate::conditions::{EventReason, Reason};
-use crate::domain::{NodeName, Problem, ProblemReason};
-use crate::kube_ext::owner;
-use crate::kube_ext::read::get_opt;
-use crate::objects::release;
-use crate::pki::secret_names;
-use crate::rollout::Act;
 
 /// Most batches in one reconcile: CAs, certificates, the EtcdCluster, machine configs, and one to spare.
 pub const MAX_BATCHES: usize = 5;

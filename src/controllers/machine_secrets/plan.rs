@@ -8,18 +8,20 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::Secret;
+use seedbed_core::conditions::Reason;
+use seedbed_core::crd::EtcdCluster;
+use seedbed_core::domain::{
+    InitialCluster, KubeVersion, Machine, NodeName, Problem, ProblemReason,
+};
+use seedbed_core::machine::Wanted;
+use seedbed_core::machine_config::MachineConfig;
+use seedbed_core::manifests::ManifestError;
+use seedbed_core::objects::secrets::{Rendered, SecretMaker, data_size, rendered};
+use seedbed_core::pki::plan::{PkiPlan, PkiStep};
+use seedbed_core::pki::secret_names::PkiSecret;
+use seedbed_core::pki::state::{PkiState, SecretData, Signers};
 
-use crate::conditions::Reason;
-use crate::controllers::published_spec::is_about_the_spec;
-use crate::crd::EtcdCluster;
-use crate::domain::{InitialCluster, KubeVersion, Machine, NodeName, Problem, ProblemReason};
-use crate::machine::Wanted;
-use crate::machine_config::MachineConfig;
-use crate::manifests::ManifestError;
-use crate::objects::secrets::{Rendered, SecretMaker, data_size, rendered};
-use crate::pki::plan::{PkiPlan, PkiStep};
-use crate::pki::secret_names::PkiSecret;
-use crate::pki::state::{PkiState, SecretData, Signers};
+use crate::published_spec::is_about_the_spec;
 
 /// Revision of each machine's config.
 pub type Revisions = BTreeMap<String, String>;
@@ -137,7 +139,7 @@ pub fn issue(
     next.into_iter().map(write).collect()
 }
 
-/// Looks up the data of observed Secrets, for [`Secrets`](crate::pki::state::Secrets).
+/// Looks up the data of observed Secrets, for [`Secrets`](seedbed_core::pki::state::Secrets).
 pub fn observed_data(
     secrets: &BTreeMap<String, Secret>,
 ) -> impl Fn(&str) -> Result<Option<SecretData>, Infallible> {
@@ -211,12 +213,12 @@ pub fn publish(
 
 #[cfg(test)]
 mod tests {
+    use seedbed_core::crd::PatchTarget;
+    use seedbed_core::domain::{Patch, PatchChange};
+    use seedbed_core::pki::fixture::machine;
     use serde_json::json;
 
     use super::*;
-    use crate::crd::PatchTarget;
-    use crate::domain::{Patch, PatchChange};
-    use crate::pki::fixture::machine;
 
     /// Most machines have none, and during an upgrade each machine would be rendered once more per release.
     #[test]

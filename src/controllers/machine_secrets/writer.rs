@@ -7,23 +7,23 @@ use futures::stream::{self, StreamExt, TryStreamExt};
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::PostParams;
 use kube::{Api, ResourceExt};
+use seedbed_clients::kube_ext::events::EventSpec;
+use seedbed_clients::kube_ext::owner;
+use seedbed_core::conditions::EventReason;
+use seedbed_core::crd::{EtcdCluster, KeyAlgorithm};
+use seedbed_core::domain::ControlPlane;
+use seedbed_core::objects::names;
+use seedbed_core::objects::secrets::{SecretMaker, kubeconfig_data};
+use seedbed_core::pki::issue::{Issued, KeySettings, carry_out};
+use seedbed_core::pki::plan::PkiStep;
+use seedbed_core::pki::secret_names::PkiSecret;
+use seedbed_core::pki::state::{FreshLeaf, SecretData, Signers, merge};
+use seedbed_core::pki::{Authority, Ca};
 
 use super::plan::{Issue, Write};
-use crate::conditions::EventReason;
-use crate::controllers::context::Context;
-use crate::controllers::error::Error;
-use crate::controllers::owned_secrets::OwnedSecrets;
-use crate::crd::{EtcdCluster, KeyAlgorithm};
-use crate::domain::ControlPlane;
-use crate::kube_ext::events::EventSpec;
-use crate::kube_ext::owner;
-use crate::objects::names;
-use crate::objects::secrets::{SecretMaker, kubeconfig_data};
-use crate::pki::issue::{Issued, KeySettings, carry_out};
-use crate::pki::plan::PkiStep;
-use crate::pki::secret_names::PkiSecret;
-use crate::pki::state::{FreshLeaf, SecretData, Signers, merge};
-use crate::pki::{Authority, Ca};
+use crate::context::Context;
+use crate::error::Error;
+use crate::owned_secrets::OwnedSecrets;
 
 /// Concurrent writes of one batch.
 const MAX_CONCURRENT_WRITES: usize = 8;
@@ -225,14 +225,14 @@ mod tests {
     use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
     use kube::Client;
     use kube::client::Body;
+    use seedbed_clients::runtime::clock::Clock;
+    use seedbed_core::pki::fixture;
+    use seedbed_core::pki::inventory::machine_leaves;
+    use seedbed_core::pki::issue::issue_ca;
+    use seedbed_core::pki::policy::Why;
 
     use super::*;
-    use crate::controllers::context::tests::over;
-    use crate::pki::fixture;
-    use crate::pki::inventory::machine_leaves;
-    use crate::pki::issue::issue_ca;
-    use crate::pki::policy::Why;
-    use crate::runtime::clock::Clock;
+    use crate::context::tests::over;
 
     /// A client whose API server answers with the Secret that it gets, and notes how many entries that has.
     fn echo(noted: &Arc<Mutex<Vec<usize>>>) -> Client {

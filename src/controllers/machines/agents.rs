@@ -4,22 +4,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kube::{Client, Resource};
+use seedbed_clients::dialer::Server;
+use seedbed_clients::kube_ext::call::{CallError, within};
+use seedbed_core::bounds::Bound;
+use seedbed_core::domain::{AgentServer, HostPort, NodeName, untrusted};
+use seedbed_core::machine::host::HostReport;
+use seedbed_core::machine::{Account, MachineReport, Wanted, keys, node};
+use seedbed_core::pki::inventory::{OperatorIdentity, agent_name};
+use seedbed_core::pki::{Authority, KeyPair};
+use seedbed_core::rollout::group::{GroupMachine, MachineGroup, Role};
 
 use super::MachineMemory;
 use super::events::{Message, events};
 use super::status::has_other_time;
-use crate::bounds::Bound;
-use crate::controllers::context::Context;
-use crate::controllers::dialer::Server;
-use crate::controllers::error::Error;
-use crate::controllers::own_certificates::OWN_RENEWAL;
-use crate::domain::{AgentServer, HostPort, NodeName, untrusted};
-use crate::kube_ext::call::{CallError, within};
-use crate::machine::host::HostReport;
-use crate::machine::{Account, MachineReport, Wanted, keys, node};
-use crate::pki::inventory::{OperatorIdentity, agent_name};
-use crate::pki::{Authority, KeyPair};
-use crate::rollout::group::{GroupMachine, MachineGroup, Role};
+use crate::context::Context;
+use crate::error::Error;
+use crate::own_certificates::OWN_RENEWAL;
 
 /// How long an agent may take to answer.
 const DEADLINE: Duration = Bound::ReportMilliseconds.time();
@@ -175,7 +175,7 @@ async fn check_listens(at: &HostPort, context: &Context) -> Result<(), String> {
 ///
 /// # Errors
 /// Why there is no answer, or why the agent refuses, for people.
-pub(in crate::controllers) async fn answer(
+pub(crate) async fn answer(
     client: &Client,
     request: http::Request<Vec<u8>>,
     at: &HostPort,

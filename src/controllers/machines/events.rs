@@ -1,10 +1,10 @@
 //! The messages that agents get, and the events about those that they have accepted. Pure.
 
-use crate::conditions::EventReason;
-use crate::kube_ext::events::EventSpec;
-use crate::machine::Change;
-use crate::machine::host::HostChange;
-use crate::machine::notes::Confirmation;
+use seedbed_clients::kube_ext::events::EventSpec;
+use seedbed_core::conditions::EventReason;
+use seedbed_core::machine::Change;
+use seedbed_core::machine::host::HostChange;
+use seedbed_core::machine::notes::Confirmation;
 
 /// What the operator sends to an agent.
 pub enum Message {
@@ -81,8 +81,9 @@ fn overwritten(change: &Change) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use seedbed_core::machine::{LackingFile, MachineSpec};
+
     use super::*;
-    use crate::machine::{LackingFile, MachineSpec};
 
     #[test]
     fn who_has_edited_a_file_is_told_that_it_was_overwritten() {

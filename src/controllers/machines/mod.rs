@@ -25,6 +25,10 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use k8s_openapi::api::core::v1::Node;
 use kube::{Client, Resource};
+use seedbed_core::domain::NodeName;
+use seedbed_core::machine::{LackingFile, MachineSpec};
+use seedbed_core::rollout::group::MachineGroup;
+use seedbed_core::rollout::{Attempt, Attempts, MachineAnswers, with_attempts};
 
 use self::agents::AgentTrust;
 pub use self::policy::{MaxUnavailable, Policy, Quorum};
@@ -39,10 +43,6 @@ use super::context::Context;
 use super::error::{Error, Stop};
 use super::fair_limit::Permit;
 use super::memory::{Expiring, Watched};
-use crate::domain::NodeName;
-use crate::machine::{LackingFile, MachineSpec};
-use crate::rollout::group::MachineGroup;
-use crate::rollout::{Attempt, Attempts, MachineAnswers, with_attempts};
 
 /// A machine that refuses a new agent for this long is not just pulling and trying its image.
 const AGENT_TRIAL: Duration = Duration::from_secs(600);

@@ -3,16 +3,16 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
+use seedbed_core::crd::RolloutStep;
+use seedbed_core::domain::NodeName;
+use seedbed_core::machine::Accounts;
+use seedbed_core::rollout::group::MachineGroup;
+use seedbed_core::rollout::{
+    self, Act, Attempts, Drain, MachineAnswers, next_to_reload, workers, workers_to_reload,
+};
 
 use super::rollout_status::Standing;
 use super::steps::{Action, Step};
-use crate::crd::RolloutStep;
-use crate::domain::NodeName;
-use crate::machine::Accounts;
-use crate::rollout::group::MachineGroup;
-use crate::rollout::{
-    self, Act, Attempts, Drain, MachineAnswers, next_to_reload, workers, workers_to_reload,
-};
 
 /// Why the operator requests the release of a worker, for people.
 const OUTDATED_WORKER: &str = "it runs an older version or machine config";

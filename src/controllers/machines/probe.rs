@@ -5,19 +5,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kube::Resource;
+use seedbed_core::bounds::Bound;
+use seedbed_core::domain::KubeVersion;
+use seedbed_core::domain::{HostPort, NodeName, untrusted};
+use seedbed_core::machine::host::HostReport;
+use seedbed_core::machine::{Account, Accounts, DeviationKind, MachinePod, Wanted};
+use seedbed_core::rollout::group::{GroupMachine, MachineGroup, Role};
+use seedbed_core::rollout::{ANSWER_PERIOD, MachineAnswers, ServedCertificates, TlsServer};
 
 use super::agents::server;
 use super::served::{self, ETCD_PORTS, Installation, KUBELET_PORT, Port, Question};
 use super::status::told;
 use super::{Driver, MachineMemory};
-use crate::bounds::Bound;
-use crate::controllers::node_steps::until_deadline;
-use crate::domain::KubeVersion;
-use crate::domain::{HostPort, NodeName, untrusted};
-use crate::machine::host::HostReport;
-use crate::machine::{Account, Accounts, DeviationKind, MachinePod, Wanted};
-use crate::rollout::group::{GroupMachine, MachineGroup, Role};
-use crate::rollout::{ANSWER_PERIOD, MachineAnswers, ServedCertificates, TlsServer};
+use crate::node_steps::until_deadline;
 
 /// How long the report of an agent is used if there is no time to ask for another one.
 const REPORT_PERIOD: Duration = Duration::from_secs(3600);
@@ -287,12 +287,13 @@ pub(super) fn short(role: Role, text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use seedbed_core::crd::{RolloutApproval, RolloutStrategy, ServedCertificate};
+    use seedbed_core::domain::Rollout;
+    use seedbed_core::machine::{Deviation, Impact, LackingFile, RestartProgress};
+    use seedbed_core::pki::fixture;
+    use seedbed_core::rollout::group::NodeState;
+
     use super::*;
-    use crate::crd::{RolloutApproval, RolloutStrategy, ServedCertificate};
-    use crate::domain::Rollout;
-    use crate::machine::{Deviation, Impact, LackingFile, RestartProgress};
-    use crate::pki::fixture;
-    use crate::rollout::group::NodeState;
 
     #[test]
     fn who_listens_is_asked_once_its_machine_has_joined() {

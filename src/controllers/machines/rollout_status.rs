@@ -5,14 +5,14 @@
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-
-use super::status::{lacks_agent, refusing, short_list};
-use crate::conditions::{
+use seedbed_core::conditions::{
     AGENTS_CONNECTED, Conditions, RECONCILING, Reason, STALLED, State, UP_TO_DATE, true_reason,
 };
-use crate::crd::{RolloutPhase, RolloutStatus, RolloutStrategy};
-use crate::machine::{Account, Accounts};
-use crate::rollout::{self, Attempts, workers};
+use seedbed_core::crd::{RolloutPhase, RolloutStatus, RolloutStrategy};
+use seedbed_core::machine::{Account, Accounts};
+use seedbed_core::rollout::{self, Attempts, workers};
+
+use super::status::{lacks_agent, refusing, short_list};
 
 /// An agent that is silent for this long is not just restarting, nor is its machine.
 const SILENCE: SignedDuration = SignedDuration::from_mins(10);

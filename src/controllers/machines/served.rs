@@ -12,16 +12,16 @@ use std::time::Duration;
 use futures::future::join_all;
 use jiff::Timestamp;
 use kube::ResourceExt;
+use seedbed_clients::dialer::Dialer;
+use seedbed_core::bounds::Bound;
+use seedbed_core::domain::{HostPort, NodeName, sha256_hex, untrusted};
+use seedbed_core::rollout::{ServedCertificates, TlsServer};
 use tokio::time::timeout;
 
 use self::beside::Beside;
 pub use self::beside::Port;
-use crate::bounds::Bound;
-use crate::controllers::context::Context;
-use crate::controllers::dialer::Dialer;
-use crate::controllers::memory::Expiring;
-use crate::domain::{HostPort, NodeName, sha256_hex, untrusted};
-use crate::rollout::{ServedCertificates, TlsServer};
+use crate::context::Context;
+use crate::memory::Expiring;
 
 /// A machine is asked again after this time.
 const PERIOD: Duration = Duration::from_secs(3600);
@@ -224,15 +224,15 @@ pub(crate) mod tests {
     use std::net::Ipv4Addr;
 
     use jiff::SignedDuration;
+    use seedbed_clients::dialer::Network;
+    use seedbed_clients::fixture::tls_server;
+    use seedbed_clients::runtime::clock::Clock;
+    use seedbed_core::crd::KeyAlgorithm;
+    use seedbed_core::pki::issue::issue_ca;
+    use seedbed_core::pki::{Ca, KeyPair};
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::controllers::dialer::Network;
-    use crate::crd::KeyAlgorithm;
-    use crate::pki::issue::issue_ca;
-    use crate::pki::{Ca, KeyPair};
-    use crate::runtime::clock::Clock;
-    use crate::workload::client::tests::tls_server;
 
     const DAY: Duration = Duration::from_secs(24 * 3600);
 

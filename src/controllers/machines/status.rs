@@ -3,15 +3,14 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-
-use crate::bounds::Bound;
-use crate::conditions::{AGENTS_CONNECTED, Cause, Conditions, Reason};
-use crate::crd::{AgentStatus, MachineStatus, ServedCertificate};
-use crate::domain::{ControlPlane, NodeName, rfc3339, untrusted};
-use crate::machine::{AGENT_MANIFEST, Account, Accounts, Deviation, Impact, MachineReport};
-use crate::pki::policy::BACKDATE;
-use crate::rollout::group::GroupMachine;
-use crate::rollout::{Attempts, MachineAnswers, ServedCertificates, TlsServer};
+use seedbed_core::bounds::Bound;
+use seedbed_core::conditions::{AGENTS_CONNECTED, Cause, Conditions, Reason};
+use seedbed_core::crd::{AgentStatus, MachineStatus, ServedCertificate};
+use seedbed_core::domain::{ControlPlane, NodeName, rfc3339, untrusted};
+use seedbed_core::machine::{AGENT_MANIFEST, Account, Accounts, Deviation, Impact, MachineReport};
+use seedbed_core::pki::policy::BACKDATE;
+use seedbed_core::rollout::group::GroupMachine;
+use seedbed_core::rollout::{Attempts, MachineAnswers, ServedCertificates, TlsServer};
 
 /// Most edited files that the row of a machine names.
 const DRIFT: usize = 16;

@@ -2,23 +2,25 @@
 
 use jiff::Timestamp;
 use kube::{Client, Resource};
+use seedbed_clients::kube_ext::call::CallError;
+use seedbed_clients::workload;
+use seedbed_clients::workload::drain_rules::Unfinished;
+use seedbed_core::domain::NodeName;
+use seedbed_core::machine::host::HostChange;
+use seedbed_core::machine::notes::Confirmation;
+use seedbed_core::machine::{
+    AGENT_MANIFEST, Change, ETCD_GUARD, KubeletChange, LackingFile, MachinePod,
+};
+use seedbed_core::rollout::group::{GroupMachine, MachineGroup, Visit};
+use seedbed_core::rollout::{Act, Drain};
 
 use super::agents::server;
 use super::events::Message;
 use super::{Driver, Source};
-use crate::controllers::error::{Error, Stop};
-use crate::controllers::fair_limit::Permit;
-use crate::controllers::machine_secrets::{self, release_machine};
-use crate::controllers::node_steps::until_deadline;
-use crate::domain::NodeName;
-use crate::kube_ext::call::CallError;
-use crate::machine::host::HostChange;
-use crate::machine::notes::Confirmation;
-use crate::machine::{AGENT_MANIFEST, Change, ETCD_GUARD, KubeletChange, LackingFile, MachinePod};
-use crate::rollout::group::{GroupMachine, MachineGroup, Visit};
-use crate::rollout::{Act, Drain};
-use crate::workload;
-use crate::workload::drain_rules::Unfinished;
+use crate::error::{Error, Stop};
+use crate::fair_limit::Permit;
+use crate::machine_secrets::{self, release_machine};
+use crate::node_steps::until_deadline;
 
 /// A step of a machine. Each may be repeated.
 pub enum Step {

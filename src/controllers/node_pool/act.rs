@@ -8,29 +8,27 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{ObjectReference, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{Api, Client, ResourceExt};
+use seedbed_clients::kube_ext::call::CallError;
+use seedbed_clients::kube_ext::delete::delete;
+use seedbed_clients::kube_ext::owner;
+use seedbed_clients::workload;
+use seedbed_core::bounds::Bound;
+use seedbed_core::conditions::EventReason;
+use seedbed_core::domain::{CaKeyPlacement, NodePool};
+use seedbed_core::tokens::format::{self, Live};
+use seedbed_core::tokens::issue::{NoRandom, issue};
+use seedbed_core::tokens::plan::{Ensure, renew};
+use seedbed_core::tokens::request::Request;
+use seedbed_core::tokens::{Approval, PoolTokens, SHARED, Token};
 
 use super::observe::Observed;
 use super::plan::{Answer, Publication, TokenChange, is_labelled};
 use super::secrets::{PoolSecretMaker, machine_of};
-use crate::bounds::Bound;
-use crate::conditions::EventReason;
-use crate::controllers::context::Context;
-use crate::controllers::error::{Error, Stop};
-use crate::controllers::kubelet_signer;
-use crate::controllers::node_pool::workload_view::{
-    WorkloadView, description, purpose, token_labels,
-};
-use crate::controllers::owned_secrets::OwnedSecrets;
-use crate::domain::{CaKeyPlacement, NodePool};
-use crate::kube_ext::call::CallError;
-use crate::kube_ext::delete::delete;
-use crate::kube_ext::owner;
-use crate::tokens::format::{self, Live};
-use crate::tokens::issue::{NoRandom, issue};
-use crate::tokens::plan::{Ensure, renew};
-use crate::tokens::request::Request;
-use crate::tokens::{Approval, PoolTokens, SHARED, Token};
-use crate::workload;
+use crate::context::Context;
+use crate::error::{Error, Stop};
+use crate::kubelet_signer;
+use crate::node_pool::workload_view::{WorkloadView, description, purpose, token_labels};
+use crate::owned_secrets::OwnedSecrets;
 
 /// Concurrent writes of one batch.
 const MAX_CONCURRENT_WRITES: usize = 8;
@@ -85,7 +83,7 @@ impl Actor<'_> {
 
     /// Creates or replaces the Secret with the tokens.
     pub async fn write_stored(&mut self, stored: &PoolTokens) -> Result<(), Error> {
-        let bug = |error: crate::tokens::stored::StoredError| Error::Bug(error.to_string());
+        let bug = |error: seedbed_core::tokens::stored::StoredError| Error::Bug(error.to_string());
         let desired = self.maker().tokens(stored).map_err(bug)?;
         let name = self.maker().tokens_name();
         let before = self.observed.secrets.get(&name).cloned();

@@ -5,6 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kube::ResourceExt;
+use seedbed_clients::kube_ext::call::CallError;
+use seedbed_core::conditions::Reason;
+use seedbed_core::domain::{self, Problem};
+use seedbed_core::tokens::PoolTokens;
 
 use super::certify::certify;
 use super::machines::look_after;
@@ -14,14 +18,10 @@ use super::plan::{self, Facts, Next};
 use super::progress::Progress;
 use super::ready::{Ready, claimed_by_others, without};
 use super::{act, migration, workload};
-use crate::conditions::Reason;
-use crate::controllers::error::{Error, Stop};
-use crate::controllers::fair_limit::Permit;
-use crate::controllers::machine_secrets::plan::Blocked;
-use crate::controllers::owned_secrets::owner_reference;
-use crate::domain::{self, Problem};
-use crate::kube_ext::call::CallError;
-use crate::tokens::PoolTokens;
+use crate::error::{Error, Stop};
+use crate::fair_limit::Permit;
+use crate::machine_secrets::plan::Blocked;
+use crate::owned_secrets::owner_reference;
 
 /// How long machine configs that were in place are not rendered again.
 const CONFIGS_PERIOD: Duration = Duration::from_secs(12 * 3600);

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Secret;
+use seedbed_core::pki::issue::{Issued, KeySettings, carry_out};
 
 use super::act::Actor;
 use super::plan::{Certify, Publication};
 use super::secrets::PoolSecretMaker;
-use crate::controllers::error::Error;
-use crate::pki::issue::{Issued, KeySettings, carry_out};
+use crate::error::Error;
 
 /// Issues the certificates, and stores them in the Secrets of the machine configs.
 pub async fn certify(actor: &mut Actor<'_>, certify: Certify) -> Result<(), Error> {

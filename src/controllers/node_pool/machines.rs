@@ -3,6 +3,9 @@
 use futures::future::BoxFuture;
 use k8s_openapi::api::core::v1::Node;
 use kube::Client;
+use seedbed_core::domain::NodeName;
+use seedbed_core::machine::{BOOTSTRAP_KUBECONFIG, LackingFile, MachineSpec};
+use seedbed_core::pki::{Ca, secret_names, state};
 
 use super::memory::Context;
 use super::nodes::reconcile_nodes;
@@ -10,14 +13,11 @@ use super::plan::rollout::{group, policy};
 use super::plan::{Facts, Members, Published, Settled, machine};
 use super::progress::Live;
 use super::rejoin::bootstrap_kubeconfig;
-use crate::controllers::error::{Error, Stop};
-use crate::controllers::fair_limit::Permit;
-use crate::controllers::following;
-use crate::controllers::machines::agents::AgentTrust;
-use crate::controllers::machines::{Driver, Servers, Source};
-use crate::domain::NodeName;
-use crate::machine::{BOOTSTRAP_KUBECONFIG, LackingFile, MachineSpec};
-use crate::pki::{Ca, secret_names, state};
+use crate::error::{Error, Stop};
+use crate::fair_limit::Permit;
+use crate::following;
+use crate::machines::agents::AgentTrust;
+use crate::machines::{Driver, Servers, Source};
 
 /// Probes the machines of a pool whose Secrets and tokens are in place, reconciles their Nodes, and changes the next ones.
 pub async fn look_after(

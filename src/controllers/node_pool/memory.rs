@@ -3,10 +3,10 @@
 
 use super::plan::WorkerConfigs;
 use super::skip::LastReconcile;
-use crate::controllers::context::ObjectContext;
-use crate::controllers::machines::MachineMemory;
-use crate::controllers::memory::{Expiring, Watched};
-use crate::controllers::requeue::StatusChange;
+use crate::context::ObjectContext;
+use crate::machines::MachineMemory;
+use crate::memory::{Expiring, Watched};
+use crate::requeue::StatusChange;
 
 #[derive(Default)]
 pub struct Memory {

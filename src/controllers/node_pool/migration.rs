@@ -8,19 +8,19 @@ use k8s_openapi::api::core::v1::Node;
 use kube::api::{ListParams, Patch, PatchParams};
 use kube::core::PartialObjectMeta;
 use kube::{Api, Client, ResourceExt};
+use seedbed_clients::kube_ext::call::CallError;
+use seedbed_clients::kube_ext::guarded::Guarded;
+use seedbed_clients::workload::pages::pages;
+use seedbed_clients::workload::{self, is_control_plane_node};
+use seedbed_core::bounds::Bound;
+use seedbed_core::conditions::EventReason;
+use seedbed_core::crd::NodePool;
+use seedbed_core::objects::names;
 use serde_json::json;
 
 use super::observe::Observed;
-use crate::bounds::Bound;
-use crate::conditions::EventReason;
-use crate::controllers::context::Context;
-use crate::controllers::error::{Error, Stop};
-use crate::crd::NodePool;
-use crate::kube_ext::call::CallError;
-use crate::kube_ext::guarded::Guarded;
-use crate::objects::names;
-use crate::workload::pages::pages;
-use crate::workload::{self, is_control_plane_node};
+use crate::context::Context;
+use crate::error::{Error, Stop};
 
 /// Nodes that are labelled concurrently.
 const CALLS_AT_ONCE: usize = 8;

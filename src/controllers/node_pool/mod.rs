@@ -25,32 +25,32 @@ mod workers;
 mod workload;
 mod workload_view;
 
+use std::sync::Arc;
+use std::time::Duration;
+
+use seedbed_clients::own_image::HasAgent as _;
+use seedbed_core::crd::NodePool;
+use seedbed_core::domain::{self, Problem};
+use seedbed_core::objects::hold::Hold;
+use seedbed_core::resolve::node_pool::{Inputs, resolve};
+
 #[cfg(test)]
 pub use self::act::forget_oldest;
+use self::memory::Context;
 pub(crate) use self::migration::let_go;
+use self::observe::Observed;
 #[cfg(test)]
 pub use self::plan::{addresses_counted, room_after};
+use self::progress::{Attempt, Progress};
 #[cfg(test)]
 pub use self::status::is_drift_named;
 #[cfg(test)]
 pub use self::workers::asked_by_name;
-
-use std::sync::Arc;
-use std::time::Duration;
-
-use self::memory::Context;
-use self::observe::Observed;
-use self::progress::{Attempt, Progress};
 use super::error::{Error, Stop};
 use super::published_spec::store;
 use super::write_status::write_status;
-use crate::controllers::fair_limit::Permit;
-use crate::controllers::machine_secrets::plan::Blocked;
-use crate::crd::NodePool;
-use crate::domain::{self, Problem};
-use crate::objects::hold::Hold;
-use crate::own_image::HasAgent as _;
-use crate::resolve::node_pool::{Inputs, resolve};
+use crate::fair_limit::Permit;
+use crate::machine_secrets::plan::Blocked;
 
 /// Requeue time of an object that is gone, or has a new spec that its watch is about to report.
 const GONE: Duration = Duration::from_secs(3600);
@@ -181,14 +181,10 @@ async fn update_status(
     Ok(requeue::requeue(progress, stable_for, now))
 }
 
-// Paths that earlier releases had.
-#[doc(hidden)]
-pub use crate::resolve::node_pool as resolve;
-
 /// Removes the finalizer that earlier releases have put on a pool.
 #[deprecated = "the operator does this when it migrates the pool"]
 pub async fn remove_finalizer(
-    object: &crate::kube_ext::guarded::Guarded<NodePool>,
+    object: &seedbed_clients::kube_ext::guarded::Guarded<NodePool>,
     context: &super::context::Context,
 ) -> Result<(), Error> {
     migration::remove_finalizer(object, context).await

@@ -6,18 +6,18 @@ use std::time::Duration;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Node;
 use kube::Client;
+use seedbed_clients::kube_ext::events::EventSpec;
+use seedbed_clients::workload;
+use seedbed_clients::workload::drain_rules::{DrainLimit, counted_from};
+use seedbed_clients::workload::{NodeMarks, NodeView};
+use seedbed_core::conditions::EventReason;
+use seedbed_core::crd::OnDrainTimeout;
+use seedbed_core::domain::{NodeName, Worker, rfc3339};
+use seedbed_core::objects::names;
 
 use super::plan::{Facts, Published, joined_for, pool_of, revision_of};
-use crate::conditions::EventReason;
-use crate::controllers::context::Context;
-use crate::controllers::node_steps::until_deadline;
-use crate::crd::OnDrainTimeout;
-use crate::domain::{NodeName, Worker, rfc3339};
-use crate::kube_ext::events::EventSpec;
-use crate::objects::names;
-use crate::workload;
-use crate::workload::drain_rules::{DrainLimit, counted_from};
-use crate::workload::{NodeMarks, NodeView};
+use crate::context::Context;
+use crate::node_steps::until_deadline;
 
 /// The outcome for the pool's Nodes.
 #[derive(Default)]

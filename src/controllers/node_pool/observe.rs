@@ -9,25 +9,25 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::ListParams;
 use kube::core::PartialObjectMeta;
 use kube::{Api, Resource, ResourceExt};
+use seedbed_clients::kube_ext::owner;
+use seedbed_clients::kube_ext::read::{get_each, get_opt, list};
+use seedbed_core::crd::{ControlPlane, NodePool};
+use seedbed_core::domain::{self, weight};
+use seedbed_core::objects::names;
+use seedbed_core::objects::secrets::memory_size;
+use seedbed_core::pki::state::{FoundCa, SecretData};
+use seedbed_core::pki::{Ca, secret_names};
+use seedbed_core::resolve::fields::ReferencedData;
+use seedbed_core::resolve::node_pool::references;
+use seedbed_core::tokens::SHARED;
 
 use super::secrets::occupant;
-use crate::controllers::context::{Context, ObjectContext};
-use crate::controllers::error::Error;
-use crate::controllers::owned_secrets::{self, kept, next_page, without_false_leftovers};
-use crate::controllers::published_spec::Previous;
-use crate::controllers::references::{contents, digest};
-use crate::controllers::workload_cache::Cluster;
-use crate::crd::{ControlPlane, NodePool};
-use crate::domain::{self, weight};
-use crate::kube_ext::owner;
-use crate::kube_ext::read::{get_each, get_opt, list};
-use crate::objects::names;
-use crate::objects::secrets::memory_size;
-use crate::pki::state::{FoundCa, SecretData};
-use crate::pki::{Ca, secret_names};
-use crate::resolve::fields::ReferencedData;
-use crate::resolve::node_pool::references;
-use crate::tokens::SHARED;
+use crate::context::{Context, ObjectContext};
+use crate::error::Error;
+use crate::owned_secrets::{self, kept, next_page, without_false_leftovers};
+use crate::published_spec::Previous;
+use crate::references::{contents, digest};
+use crate::workload_cache::Cluster;
 
 /// Most Secrets of a pool that are read by name. More are listed.
 const MOST_BY_NAME: usize = 8;
@@ -74,8 +74,8 @@ impl Observed {
     }
 
     /// The same for a pool with this spec. Also returns the pool as resolved for a default control plane.
-    pub fn of_spec(spec: serde_json::Value) -> (Self, crate::domain::NodePool) {
-        use crate::resolve::node_pool::{Inputs, resolve};
+    pub fn of_spec(spec: serde_json::Value) -> (Self, seedbed_core::domain::NodePool) {
+        use seedbed_core::resolve::node_pool::{Inputs, resolve};
         let control_plane = crate::minimal::control_plane(serde_json::json!({}));
         let object: NodePool = crate::minimal::node_pool(serde_json::json!({"spec": spec}));
         let inputs = Inputs {
@@ -309,13 +309,13 @@ mod tests {
 
     use k8s_openapi::ByteString;
     use kube::client::Body;
+    use seedbed_clients::fixture::served;
+    use seedbed_clients::runtime::clock::Clock;
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::controllers::context::tests::over;
-    use crate::kube_ext::fixture::served;
+    use crate::context::tests::over;
     use crate::minimal;
-    use crate::runtime::clock::Clock;
 
     fn pool(machines: Value) -> NodePool {
         minimal::node_pool(json!({"metadata": {"name": "p"}, "spec": {"machines": machines}}))

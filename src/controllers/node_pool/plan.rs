@@ -14,11 +14,6 @@ pub mod rollout;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jiff::{SignedDuration, Timestamp};
-use k8s_openapi::api::core::v1::{Node, Secret};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
-use kube::ResourceExt;
-
 pub use agents::Certify;
 #[cfg(test)]
 pub use answers::tests::addresses_counted;
@@ -27,18 +22,22 @@ pub use answers::{Answer, Decision};
 pub use configs::room_after;
 use configs::{Configs, configs, unwritable};
 pub use configs::{WorkerConfigs, machine};
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::api::core::v1::{Node, Secret};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use kube::ResourceExt;
 pub use members::Members;
 pub use rollout::Published;
+use seedbed_clients::workload::{is_cordoned_by_us, is_leaving};
+use seedbed_core::crd::{ChangingWorker, NodePoolStatus, WorkerStatus};
+use seedbed_core::domain::{NodePool, Problem};
+use seedbed_core::objects::names;
+use seedbed_core::tokens::plan::{self as tokens, Ensure, Renewal, Steps};
+use seedbed_core::tokens::{Approval, PoolTokens, SHARED};
 
 use super::observe::Observed;
 use super::secrets::{PoolSecretMaker, machine_of, token_id};
-use crate::controllers::node_pool::workload_view::WorkloadView;
-use crate::crd::{ChangingWorker, NodePoolStatus, WorkerStatus};
-use crate::domain::{NodePool, Problem};
-use crate::objects::names;
-use crate::tokens::plan::{self as tokens, Ensure, Renewal, Steps};
-use crate::tokens::{Approval, PoolTokens, SHARED};
-use crate::workload::{is_cordoned_by_us, is_leaving};
+use crate::node_pool::workload_view::WorkloadView;
 
 /// How long a Node is left alone that the pool's status does not know: the seed may have been restored from a backup that is
 /// older than the machine.

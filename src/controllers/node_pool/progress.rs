@@ -3,25 +3,25 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
+use seedbed_clients::workload::{NodeView, is_revision};
+use seedbed_core::conditions::Cause;
+use seedbed_core::crd::{FollowingStatus, RolloutStrategy, WorkerRolloutStatus};
+use seedbed_core::domain::{NodeName, NodePool, Problem};
+use seedbed_core::machine::Accounts;
+use seedbed_core::objects::hold::Hold;
+use seedbed_core::objects::release;
+use seedbed_core::rollout::workers::Decision;
+use seedbed_core::rollout::{Closed, ServedCertificates};
+use seedbed_core::tokens::SHARED;
 
 use super::nodes::Outcome;
 use super::plan::rollout::closed;
 use super::plan::{Published, Settled};
-use crate::conditions::Cause;
-use crate::controllers::machine_secrets::plan::Blocked;
-use crate::controllers::machines::Rolled;
-use crate::controllers::machines::rollout_status::Standing;
-use crate::controllers::machines::status::{edited, refusing};
-use crate::controllers::published_spec::is_about_the_spec;
-use crate::crd::{FollowingStatus, RolloutStrategy, WorkerRolloutStatus};
-use crate::domain::{NodeName, NodePool, Problem};
-use crate::machine::Accounts;
-use crate::objects::hold::Hold;
-use crate::objects::release;
-use crate::rollout::workers::Decision;
-use crate::rollout::{Closed, ServedCertificates};
-use crate::tokens::SHARED;
-use crate::workload::{NodeView, is_revision};
+use crate::machine_secrets::plan::Blocked;
+use crate::machines::Rolled;
+use crate::machines::rollout_status::Standing;
+use crate::machines::status::{edited, refusing};
+use crate::published_spec::is_about_the_spec;
 
 /// How far a reconcile got.
 pub enum Progress {

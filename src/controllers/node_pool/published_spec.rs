@@ -3,17 +3,17 @@
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::Secret;
+use seedbed_clients::own_image::HasAgent as _;
+use seedbed_core::conditions::{Reason, STALLED, true_reason};
+use seedbed_core::crd::{ControlPlane, PublishedVersions};
+use seedbed_core::domain::NodePool;
+use seedbed_core::objects::names;
+use seedbed_core::resolve::fields::ReferencedData;
+use seedbed_core::resolve::node_pool::{Inputs, resolve};
 
 use super::observe::Observed;
-use crate::conditions::{Reason, STALLED, true_reason};
-use crate::controllers::published_spec::{Previous, PublishedSpec, Snapshot, Uptake};
-use crate::controllers::references::digest;
-use crate::crd::{ControlPlane, PublishedVersions};
-use crate::domain::NodePool;
-use crate::objects::names;
-use crate::own_image::HasAgent as _;
-use crate::resolve::fields::ReferencedData;
-use crate::resolve::node_pool::{Inputs, resolve};
+use crate::published_spec::{Previous, PublishedSpec, Snapshot, Uptake};
+use crate::references::digest;
 
 impl Observed {
     /// Goes on with the last published spec of the ControlPlane while that refuses its current one, so that its mistake stops

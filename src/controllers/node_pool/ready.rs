@@ -3,18 +3,19 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedbed_clients::kube_ext::owner::is_of_predecessor;
+use seedbed_core::conditions::Reason;
+use seedbed_core::crd::ControlPlane;
+use seedbed_core::domain::{self, Problem, ProblemReason, show};
+use seedbed_core::pki::state::FoundCa;
+use seedbed_core::pki::{Ca, secret_names};
+use seedbed_core::tokens::{PoolTokens, SHARED};
+
 use super::observe::{self, Observed};
 use super::secrets;
-use crate::conditions::Reason;
-use crate::controllers::context::Context;
-use crate::controllers::error::{Error, Stop};
-use crate::controllers::machine_secrets::plan::Blocked;
-use crate::crd::ControlPlane;
-use crate::domain::{self, Problem, ProblemReason, show};
-use crate::kube_ext::owner::is_of_predecessor;
-use crate::pki::state::FoundCa;
-use crate::pki::{Ca, secret_names};
-use crate::tokens::{PoolTokens, SHARED};
+use crate::context::Context;
+use crate::error::{Error, Stop};
+use crate::machine_secrets::plan::Blocked;
 
 /// What a pool needs to act.
 pub struct Ready {
@@ -160,12 +161,15 @@ fn lacks_release(control_plane: &ControlPlane) -> bool {
 
 /// The tokens that are stored in the seed.
 fn stored(observed: &Observed, pool: &domain::NodePool) -> Result<PoolTokens, Problem> {
-    let name = crate::objects::names::pool_tokens(&pool.cluster.name, &pool.name);
+    let name = seedbed_core::objects::names::pool_tokens(&pool.cluster.name, &pool.name);
     let Some(secret) = observed.secrets.get(&name) else {
         return Ok(PoolTokens::default());
     };
     secrets::read_stored(secret).ok_or_else(|| {
-        let text = format!("Secret {name} {}", crate::tokens::stored::StoredError);
+        let text = format!(
+            "Secret {name} {}",
+            seedbed_core::tokens::stored::StoredError
+        );
         problem("metadata.name", ProblemReason::MissingInput, text)
     })
 }
@@ -192,13 +196,13 @@ pub struct WantedName {
 
 pub fn wanted_names(observed: &Observed, pool: &domain::NodePool) -> Vec<WantedName> {
     let cluster = &pool.cluster.name;
-    let config = |machine: &str| crate::objects::names::worker_config(cluster, machine);
+    let config = |machine: &str| seedbed_core::objects::names::worker_config(cluster, machine);
     let name = |slot: String, path: &str, secret: String| WantedName {
         slot,
         path: path.to_owned(),
         secret,
     };
-    let tokens = crate::objects::names::pool_tokens(cluster, &pool.name);
+    let tokens = seedbed_core::objects::names::pool_tokens(cluster, &pool.name);
     // This Secret belongs to no slot, so its own name takes the place of one.
     let mut wanted = vec![name(tokens.clone(), "metadata.name", tokens)];
     match &pool.workers {

@@ -6,16 +6,16 @@
 //! Kubernetes approves as a renewal.
 
 use k8s_openapi::api::core::v1::Node;
+use seedbed_clients::workload::is_node_ready;
+use seedbed_core::domain::NodeName;
+use seedbed_core::machine::{BOOTSTRAP_KUBECONFIG, NodeFile};
+use seedbed_core::manifests::{KubeconfigCa, KubeconfigClient, client_kubeconfig};
+use seedbed_core::pki::Ca;
+use seedbed_core::pki::inventory::kubelet_client;
+use seedbed_core::pki::state::FoundCa;
 
 use super::plan::Facts;
-use crate::controllers::context::Context;
-use crate::domain::NodeName;
-use crate::machine::{BOOTSTRAP_KUBECONFIG, NodeFile};
-use crate::manifests::{KubeconfigCa, KubeconfigClient, client_kubeconfig};
-use crate::pki::Ca;
-use crate::pki::inventory::kubelet_client;
-use crate::pki::state::FoundCa;
-use crate::workload::is_node_ready;
+use crate::context::Context;
 
 /// What a person has to do if the operator cannot sign.
 const NO_KEY: &str = "that of its kubelet has expired, and the key of the cluster CA is not in the seed: reimage the \
@@ -56,18 +56,18 @@ pub async fn bootstrap_kubeconfig(
 mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
+    use seedbed_clients::fixture::served;
+    use seedbed_clients::runtime::clock::Clock;
+    use seedbed_core::machine::{MachineReport, MachineSpec, ReportedFile, Wanted};
+    use seedbed_core::pki::{state, valid_since};
     use serde_json::json;
     use tokio::runtime::Runtime;
 
     use super::*;
-    use crate::controllers::context::tests::over;
-    use crate::controllers::machines::with_locked_out;
-    use crate::controllers::node_pool::plan::rollout::tests::with_facts;
-    use crate::controllers::own_certificates::tests::old_ca;
-    use crate::kube_ext::fixture::served;
-    use crate::machine::{MachineReport, MachineSpec, ReportedFile, Wanted};
-    use crate::pki::{state, valid_since};
-    use crate::runtime::clock::Clock;
+    use crate::context::tests::over;
+    use crate::machines::with_locked_out;
+    use crate::node_pool::plan::rollout::tests::with_facts;
+    use crate::own_certificates::tests::old_ca;
 
     /// The Node of `w-1`, whose condition `Ready` has this status.
     fn node(status: &str) -> Node {

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
+use seedbed_core::crd::NodePoolStatus;
 
 use super::progress::{Live, Progress};
-use crate::controllers::machine_secrets::plan::Blocked;
-use crate::controllers::requeue::{pause, requeue_stalled};
-use crate::crd::NodePoolStatus;
+use crate::machine_secrets::plan::Blocked;
+use crate::requeue::{pause, requeue_stalled};
 
 /// Longest pause while a machine may ask to join, or its token may have been deleted.
 const ATTENTIVE: Duration = Duration::from_secs(15);
@@ -75,11 +75,12 @@ fn is_busy(live: &Live, now: Timestamp) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use seedbed_core::crd::{ServedCertificate, WorkerStatus};
+    use seedbed_core::domain::{MaintenanceWindow, rfc3339};
+    use seedbed_core::rollout::Closed;
+
     use super::*;
-    use crate::controllers::node_pool::progress::tests::{at, waiting_for};
-    use crate::crd::{ServedCertificate, WorkerStatus};
-    use crate::domain::{MaintenanceWindow, rfc3339};
-    use crate::rollout::Closed;
+    use crate::node_pool::progress::tests::{at, waiting_for};
 
     #[test]
     fn a_machine_that_may_come_is_looked_for_and_its_token_renewed_in_time() {

@@ -6,17 +6,16 @@ use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kube::Resource;
-
-use crate::crd::ControlPlane;
-use crate::domain::{NodeName, NodePool};
-use crate::kube_ext::owner;
-use crate::machine_config::MachineConfig;
-use crate::objects::names;
-use crate::objects::secrets::{config_content, owned_secret};
-use crate::pki::state::{SecretData, machine_data};
-use crate::pki::{KeyPair, Leaf, MachinePki};
-use crate::tokens::stored::StoredError;
-use crate::tokens::{PoolTokens, SHARED, Token};
+use seedbed_clients::kube_ext::owner;
+use seedbed_core::crd::ControlPlane;
+use seedbed_core::domain::{NodeName, NodePool};
+use seedbed_core::machine_config::MachineConfig;
+use seedbed_core::objects::names;
+use seedbed_core::objects::secrets::{config_content, owned_secret};
+use seedbed_core::pki::state::{SecretData, machine_data};
+use seedbed_core::pki::{KeyPair, Leaf, MachinePki};
+use seedbed_core::tokens::stored::StoredError;
+use seedbed_core::tokens::{PoolTokens, SHARED, Token};
 
 /// What all Secrets of one pool share.
 #[derive(Clone, Copy)]

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
+use seedbed_core::crd::NodePool;
 
-use crate::controllers::secret_index::{SecretIndex, Version, version};
-use crate::crd::NodePool;
+use crate::secret_index::{SecretIndex, Version, version};
 
 /// How the last reconcile of a pool left things.
 #[derive(Default)]
@@ -67,11 +67,11 @@ impl LastReconcile {
 mod tests {
     use kube::core::PartialObjectMeta;
     use kube::runtime::watcher::Event;
+    use seedbed_core::objects::names;
     use serde_json::{Value, json};
 
     use super::*;
     use crate::minimal;
-    use crate::objects::names;
 
     const NOW: Duration = Duration::from_secs(100);
     const DUE: Duration = Duration::from_secs(115);

@@ -4,25 +4,25 @@ mod machines;
 
 use jiff::Timestamp;
 use kube::ResourceExt;
+use seedbed_clients::kube_ext::events::EventSpec;
+use seedbed_core::conditions::{
+    AGENTS_CONNECTED, Cause, Conditions, MACHINE_CONFIGS_PUBLISHED, NODES_READY, PAUSED, READY,
+    RECONCILING, Reason, STALLED, TOKENS_VALID, UP_TO_DATE, without_probes,
+};
+use seedbed_core::crd::{DrainStatus, NodePool, NodePoolStatus};
+use seedbed_core::domain::{self, Problem, Workers, rfc3339};
+use seedbed_core::objects::names;
+use seedbed_core::rollout::workers::progress;
+use seedbed_core::tokens::SHARED;
 
 #[cfg(test)]
 pub use self::machines::is_drift_named;
 use self::machines::{rows, shorten};
 use super::progress::{Live, Progress};
-use crate::conditions::{
-    AGENTS_CONNECTED, Cause, Conditions, MACHINE_CONFIGS_PUBLISHED, NODES_READY, PAUSED, READY,
-    RECONCILING, Reason, STALLED, TOKENS_VALID, UP_TO_DATE, without_probes,
-};
-use crate::controllers::machine_secrets::plan::Blocked;
-use crate::controllers::machines::rollout_status::{self, Rollout, Standing};
-use crate::controllers::machines::status::{agents_connected, mistimed};
-use crate::controllers::write_status::{Fence, count};
-use crate::crd::{DrainStatus, NodePool, NodePoolStatus};
-use crate::domain::{self, Problem, Workers, rfc3339};
-use crate::kube_ext::events::EventSpec;
-use crate::objects::names;
-use crate::rollout::workers::progress;
-use crate::tokens::SHARED;
+use crate::machine_secrets::plan::Blocked;
+use crate::machines::rollout_status::{self, Rollout, Standing};
+use crate::machines::status::{agents_connected, mistimed};
+use crate::write_status::{Fence, count};
 
 const TYPES: &[&str] = &[
     READY,
@@ -247,13 +247,14 @@ fn lacking(live: &Live) -> Vec<Cause> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::conditions::is_true;
-    use crate::controllers::node_pool::progress::tests::{at, waiting_for};
-    use crate::crd::WorkerStatus;
-    use crate::machine::Account;
-    use crate::minimal;
+    use seedbed_core::conditions::is_true;
+    use seedbed_core::crd::WorkerStatus;
+    use seedbed_core::machine::Account;
     use serde_json::json;
+
+    use super::*;
+    use crate::minimal;
+    use crate::node_pool::progress::tests::{at, waiting_for};
 
     #[test]
     fn a_worker_with_a_wrong_clock_is_named() {

@@ -9,23 +9,23 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::ListParams;
 use kube::core::PartialObjectMeta;
 use kube::{Api, Client, ResourceExt as _};
+use seedbed_clients::kube_ext::call::{CallError, within};
+use seedbed_clients::kube_ext::read::get_opt;
+use seedbed_clients::workload::client::CALL_DEADLINE;
+use seedbed_clients::workload::is_leaving;
+use seedbed_clients::workload::pages::{Lightest, is_too_large, listed, pages};
+use seedbed_core::bounds::Bound;
+use seedbed_core::domain::NodePool;
+use seedbed_core::objects::names;
+use seedbed_core::tokens::request::Request;
+use seedbed_core::tokens::{PoolTokens, serving};
 
 use super::observe::Observed;
 use super::plan::answers::claimed_addresses;
 use super::plan::pool_of;
 use super::secrets::machine_of;
-use crate::bounds::Bound;
-use crate::controllers::context::Context;
-use crate::controllers::node_pool::workload_view::{WorkloadView, asked_names};
-use crate::domain::NodePool;
-use crate::kube_ext::call::{CallError, within};
-use crate::kube_ext::read::get_opt;
-use crate::objects::names;
-use crate::tokens::request::Request;
-use crate::tokens::{PoolTokens, serving};
-use crate::workload::client::CALL_DEADLINE;
-use crate::workload::is_leaving;
-use crate::workload::pages::{Lightest, is_too_large, listed, pages};
+use crate::context::Context;
+use crate::node_pool::workload_view::{WorkloadView, asked_names};
 
 /// Nodes that are read concurrently.
 const CALLS_AT_ONCE: usize = 8;

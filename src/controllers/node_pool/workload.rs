@@ -7,25 +7,25 @@ use std::time::Duration;
 use futures::{StreamExt as _, stream};
 use jiff::Timestamp;
 use kube::Client;
+use seedbed_clients::dialer::Server;
+use seedbed_clients::kube_ext::call::CallError;
+use seedbed_clients::workload::client::CALL_DEADLINE;
+use seedbed_clients::workload::{self, Readiness};
+use seedbed_core::domain::{ControlPlane, NodePool, Workers, show};
+use seedbed_core::objects::names;
+use seedbed_core::pki::inventory::OperatorIdentity;
+use seedbed_core::pki::state::FoundCa;
+use seedbed_core::pki::{Authority, Ca};
+use seedbed_core::tokens::PoolTokens;
+use seedbed_core::tokens::format::Live;
+use seedbed_core::tokens::request::Request;
 
 use super::memory::Context;
 use super::observe::{self, Observed};
 use super::workers;
 use super::workload_view::{WorkloadView, asked_names, live_tokens, token_labels};
-use crate::controllers::dialer::Server;
-use crate::controllers::error::{Error, Stop};
-use crate::controllers::fair_limit::Permit;
-use crate::domain::{ControlPlane, NodePool, Workers, show};
-use crate::kube_ext::call::CallError;
-use crate::objects::names;
-use crate::pki::inventory::OperatorIdentity;
-use crate::pki::state::FoundCa;
-use crate::pki::{Authority, Ca};
-use crate::tokens::PoolTokens;
-use crate::tokens::format::Live;
-use crate::tokens::request::Request;
-use crate::workload::client::CALL_DEADLINE;
-use crate::workload::{self, Readiness};
+use crate::error::{Error, Stop};
+use crate::fair_limit::Permit;
 
 /// Granted requests that are read concurrently.
 const CALLS_AT_ONCE: usize = 8;
@@ -324,15 +324,15 @@ async fn live(
 mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
+    use seedbed_clients::fixture::served;
+    use seedbed_clients::runtime::clock::Clock;
+    use seedbed_core::tokens::{Approval, Token, TokenSlot};
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::controllers::context::tests::over;
-    use crate::controllers::node_pool::memory::Memory;
-    use crate::kube_ext::fixture::served;
+    use crate::context::tests::over;
     use crate::minimal;
-    use crate::runtime::clock::Clock;
-    use crate::tokens::{Approval, Token, TokenSlot};
+    use crate::node_pool::memory::Memory;
 
     fn missing() -> Value {
         json!({"status": "Failure", "reason": "NotFound", "code": 404})

@@ -5,13 +5,13 @@ use std::net::IpAddr;
 
 use k8s_openapi::api::core::v1::{Node, Secret};
 use kube::ResourceExt;
+use seedbed_core::domain::NodePool;
+use seedbed_core::objects::names;
+use seedbed_core::tokens::format::{self, Live, Purpose};
+use seedbed_core::tokens::request::{Request, node_asked_for};
+use seedbed_core::tokens::{NODE_POOL_GROUP, PoolTokens};
 
 use super::observe::Observed;
-use crate::domain::NodePool;
-use crate::objects::names;
-use crate::tokens::format::{self, Live, Purpose};
-use crate::tokens::request::{Request, node_asked_for};
-use crate::tokens::{NODE_POOL_GROUP, PoolTokens};
 
 /// The workload cluster, read live in this reconcile.
 #[derive(Default)]

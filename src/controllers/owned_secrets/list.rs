@@ -8,14 +8,14 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference}
 use kube::api::ListParams;
 use kube::core::PartialObjectMeta;
 use kube::{Api, Resource, ResourceExt};
+use seedbed_clients::kube_ext::owner;
+use seedbed_clients::kube_ext::read::list;
+use seedbed_core::bounds::Bound;
+use seedbed_core::objects::marks::{Mark, marked};
+use seedbed_core::objects::secrets::{data_size, memory_size};
 
-use crate::bounds::Bound;
-use crate::controllers::context::{Context, ObjectContext};
-use crate::controllers::error::Error;
-use crate::kube_ext::owner;
-use crate::kube_ext::read::list;
-use crate::objects::marks::{Mark, marked};
-use crate::objects::secrets::{data_size, memory_size};
+use crate::context::{Context, ObjectContext};
+use crate::error::Error;
 
 /// Secrets on the first page of a list: those of a control plane with three machines. Few, because a Secret may have 1 MiB,
 /// and anybody can label theirs like ours.
@@ -166,16 +166,16 @@ mod tests {
     use jiff::Timestamp;
     use k8s_openapi::ByteString;
     use kube::Client;
+    use seedbed_clients::fixture::served;
+    use seedbed_clients::kube_ext::owner::is_controlled_by;
+    use seedbed_clients::runtime::clock::Clock;
+    use seedbed_core::crd::ControlPlane;
+    use seedbed_core::objects::names;
     use serde_json::json;
 
     use super::*;
-    use crate::controllers::context::tests::over;
-    use crate::crd::ControlPlane;
-    use crate::kube_ext::fixture::served;
-    use crate::kube_ext::owner::is_controlled_by;
+    use crate::context::tests::over;
     use crate::minimal;
-    use crate::objects::names;
-    use crate::runtime::clock::Clock;
 
     /// Anybody who can create Secrets can give them any label, and managed fields that only Go can parse.
     #[tokio::test]

@@ -5,11 +5,11 @@ use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kube::api::PostParams;
 use kube::{Api, Resource, ResourceExt};
+use seedbed_clients::kube_ext::owner;
+use seedbed_clients::kube_ext::read::get;
+use seedbed_core::objects::secrets::{relabelled, with_desired};
 
-use crate::controllers::error::Error;
-use crate::kube_ext::owner;
-use crate::kube_ext::read::get;
-use crate::objects::secrets::{relabelled, with_desired};
+use crate::error::Error;
 
 /// The owner reference for Secrets of `object`.
 ///

@@ -7,20 +7,20 @@ use std::time::Duration;
 use futures::stream::{self, BoxStream, SelectAll, StreamExt};
 use kube::runtime::reflector::ObjectRef;
 use kube::{Client, ResourceExt};
+use seedbed_clients::dialer::Dialer;
+use seedbed_clients::kube_ext::events::Events;
+use seedbed_clients::runtime::clock::Clock;
+use seedbed_clients::runtime::lease::Leadership;
+use seedbed_clients::runtime::metrics::Metrics;
+use seedbed_core::crd::{ControlPlane, EtcdCluster, EtcdRestore, NodePool};
 use tokio_util::sync::CancellationToken;
 
 use super::{Driver, Reconciled, reconcile, watch};
-use crate::controllers::context::Context;
-use crate::controllers::dialer::Dialer;
-use crate::controllers::error::Error;
-use crate::controllers::fair_limit::{FairLimit, Priority, PriorityGate};
-use crate::controllers::load::Load;
-use crate::controllers::triggers::{Triggers, of_control_planes, of_etcd_clusters, of_node_pools};
-use crate::crd::{ControlPlane, EtcdCluster, EtcdRestore, NodePool};
-use crate::kube_ext::events::Events;
-use crate::runtime::clock::Clock;
-use crate::runtime::lease::Leadership;
-use crate::runtime::metrics::Metrics;
+use crate::context::Context;
+use crate::error::Error;
+use crate::fair_limit::{FairLimit, Priority, PriorityGate};
+use crate::load::Load;
+use crate::triggers::{Triggers, of_control_planes, of_etcd_clusters, of_node_pools};
 
 /// The kind and name of objects that watches have news for.
 type Requests = SelectAll<BoxStream<'static, (&'static str, String)>>;
@@ -50,12 +50,7 @@ impl Stepped {
         Self {
             control_planes: start(of_control_planes, &context, namespace, &mut requests),
             etcd_clusters: start(of_etcd_clusters, &context, namespace, &mut requests),
-            etcd_restores: start(
-                crate::controllers::triggers::none,
-                &context,
-                namespace,
-                &mut requests,
-            ),
+            etcd_restores: start(crate::triggers::none, &context, namespace, &mut requests),
             node_pools: start(of_node_pools, &context, namespace, &mut requests),
             namespace: namespace.to_owned(),
             requests,

@@ -1,9 +1,9 @@
 use k8s_openapi::api::core::v1::ConfigMap;
+use seedbed_clients::runtime::clock::Clock;
 use tokio::sync::Notify;
 
 use super::*;
-use crate::controllers::context::tests::alone;
-use crate::runtime::clock::Clock;
+use crate::context::tests::alone;
 
 /// Its reconciles wait for a notification, then record when a certificate expires.
 impl Reconciled for ConfigMap {

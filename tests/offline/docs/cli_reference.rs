@@ -8,7 +8,7 @@ use seedbed::cli::Cli;
 use crate::generated;
 
 const HEAD: &str = "\
-<!-- Generated from src/cli by `UPDATE=1 cargo test --test offline docs`; do not edit. -->
+<!-- Generated from crates/commands/src/cli by `UPDATE=1 cargo test --test offline docs`; do not edit. -->
 # Command line
 
 This is what `seedbed COMMAND --help` prints.

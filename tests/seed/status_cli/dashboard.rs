@@ -227,7 +227,7 @@ fn the_types_of_its_script_hold() -> Result<()> {
     );
     tsc.arg(concat!(
         env!("CARGO_MANIFEST_DIR"),
-        "/src/cli/dashboard/live.js"
+        "/crates/commands/src/cli/dashboard/live.js"
     ));
     let done = Done::of(&mut tsc)?;
     ensure!(done.code == Some(0), "{done:?}");

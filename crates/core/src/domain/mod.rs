@@ -25,6 +25,7 @@ mod problem;
 mod rollout;
 mod schedule;
 mod shell;
+mod size;
 mod timestamp;
 mod unknown_fields;
 mod untrusted;
@@ -63,6 +64,8 @@ pub use timestamp::{rfc3339, whole_seconds};
 pub use unknown_fields::{UnknownField, unknown_fields};
 pub use untrusted::{is_invisible, show, untrusted};
 pub use version::{KubeVersion, VersionError};
+#[doc(hidden)]
+pub use {shell::ssh_destination, size::size_in_words};
 
 // Paths that earlier releases had.
 #[doc(hidden)]

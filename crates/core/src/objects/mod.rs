@@ -15,9 +15,13 @@ pub mod kept;
 #[doc(hidden)]
 pub mod ledger;
 #[doc(hidden)]
+pub mod ledger_backup;
+#[doc(hidden)]
 pub mod marks;
 pub mod names;
 pub mod owner;
+#[doc(hidden)]
+pub mod referenced;
 #[doc(hidden)]
 pub mod release;
 #[doc(hidden)]

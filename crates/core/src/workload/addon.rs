@@ -7,6 +7,7 @@ use libdeflater::Decompressor;
 use serde_json::Value;
 
 use crate::bounds::Bound;
+use crate::domain::elements;
 use crate::domain::{list_items, show};
 use crate::yaml;
 
@@ -172,6 +173,23 @@ fn object(number: usize, value: Value) -> Result<AddonObject, AddonError> {
         name: name("metadata.name")?,
         value,
     })
+}
+
+/// The images of the pods that an object makes.
+pub fn images(object: &AddonObject) -> std::collections::BTreeSet<String> {
+    let pods = [
+        "/spec",
+        "/spec/template/spec",
+        "/spec/jobTemplate/spec/template/spec",
+    ];
+    let pods = pods
+        .into_iter()
+        .filter_map(|path| object.value.pointer(path));
+    let containers =
+        pods.flat_map(|pod| elements(&pod["initContainers"]).chain(elements(&pod["containers"])));
+    containers
+        .filter_map(|container: &Value| Some(container["image"].as_str()?.to_owned()))
+        .collect()
 }
 
 #[cfg(test)]

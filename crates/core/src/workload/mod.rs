@@ -24,6 +24,7 @@ pub mod node_view;
 mod objects;
 #[doc(hidden)]
 pub mod rbac;
+mod readiness;
 #[cfg(test)]
 mod tests;
 
@@ -43,6 +44,7 @@ pub use node_view::{
     NodeView, is_control_plane_node, is_cordoned_by_us, is_node_ready, is_revision,
 };
 pub use objects::{addons, desired_objects, desired_objects_signed_by};
+pub use readiness::Readiness;
 
 /// Field manager of the operator's fields in workload clusters. It keeps its earlier name, because the operator cannot remove
 /// fields that another manager owns.

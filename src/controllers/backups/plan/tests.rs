@@ -1,10 +1,12 @@
 //! When jobs start, and what they choose.
 
+use jiff::SignedDuration;
+use seedbed_core::conditions::{Conditions, set_backed_up};
+use seedbed_core::domain::{ClusterId, MemberId};
+use seedbed_core::membership::alarm;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::domain::{ClusterId, MemberId};
-use crate::membership::alarm;
 use crate::minimal;
 
 const NOON: &str = "2027-01-01T12:00:00Z";
@@ -162,7 +164,7 @@ fn backups_that_stop_are_noticed_without_anybody_reading_the_store() {
     };
     for (minutes, reason) in [(90, "AsDesired"), (91, "BackupOverdue")] {
         let mut conditions = Conditions::default();
-        set_condition(&mut conditions, Some(&spec), Some(&row), at(minutes));
+        set_backed_up(&mut conditions, Some(&spec), Some(&row), at(minutes));
         assert_eq!(conditions.merged(&[], None, at(0))[0].reason, reason);
     }
 }

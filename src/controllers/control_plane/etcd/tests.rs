@@ -1,11 +1,11 @@
+use seedbed_core::domain::InitialClusterState;
+use seedbed_core::pki::fixture;
+use seedbed_core::resolve::control_plane::Resolved;
+use seedbed_core::resolve::control_plane::follow::follow;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::domain::InitialClusterState;
 use crate::minimal;
-use crate::pki::fixture;
-use crate::resolve::control_plane::Resolved;
-use crate::resolve::control_plane::follow::follow;
 
 fn cluster(slots: &Value, cluster_id: Option<&str>) -> EtcdCluster {
     let founder = |n: u8| json!({"name": format!("cp-{n}"), "peerURL": format!("https://198.18.0.1{n}:2380")});
@@ -107,8 +107,8 @@ fn by_reference(uid: &str) -> (crd::ControlPlane, Resolved) {
         "metadata": {"uid": uid},
         "spec": {"etcd": {"clusterRef": {"name": "state"}}},
     }));
-    let inputs = crate::resolve::control_plane::Inputs::default();
-    let resolved = crate::resolve::control_plane::resolve(&object, &inputs);
+    let inputs = seedbed_core::resolve::control_plane::Inputs::default();
+    let resolved = seedbed_core::resolve::control_plane::resolve(&object, &inputs);
     (object, resolved.unwrap())
 }
 

@@ -2,11 +2,11 @@
 //! restart interrupts nobody. Pure.
 
 use jiff::{SignedDuration, Timestamp};
+use seedbed_core::conditions::AVAILABLE;
+use seedbed_core::crd::{self, RolloutStrategy};
+use seedbed_core::resolve::control_plane::Resolved;
 
-use crate::conditions::AVAILABLE;
-use crate::controllers::control_plane::live::Live;
-use crate::crd::{self, RolloutStrategy};
-use crate::resolve::control_plane::Resolved;
+use crate::control_plane::live::Live;
 
 /// An API server that has merely restarted is back sooner.
 const AWAY: SignedDuration = SignedDuration::from_mins(5);

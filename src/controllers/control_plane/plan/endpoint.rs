@@ -1,10 +1,11 @@
 //! When clients move to another endpoint, and when the one before may stop. Pure.
 
-use crate::conditions::{Cause, Reason};
-use crate::controllers::following::Workers;
-use crate::domain::HostPort;
-use crate::objects::names::ANNOTATION_ACCEPT_ENDPOINT;
-use crate::resolve::control_plane::endpoint::{Endpoints, for_nodes, for_people, retired};
+use seedbed_core::conditions::{Cause, Reason};
+use seedbed_core::domain::HostPort;
+use seedbed_core::objects::names::ANNOTATION_ACCEPT_ENDPOINT;
+use seedbed_core::resolve::control_plane::endpoint::{Endpoints, for_nodes, for_people, retired};
+
+use crate::following::Workers;
 
 /// Why the machines of the control plane have not proven the wanted endpoint.
 pub enum Unproven {
@@ -135,8 +136,9 @@ fn users(all: &Endpoints, facts: &Facts<'_>) -> Option<Cause> {
 
 #[cfg(test)]
 mod tests {
+    use seedbed_core::crd::{NodeLocal, PublishedEndpoint, VirtualIp};
+
     use super::*;
-    use crate::crd::{NodeLocal, PublishedEndpoint, VirtualIp};
 
     fn at(host: &str) -> PublishedEndpoint {
         PublishedEndpoint {

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Node;
+use seedbed_clients::workload::drain_rules::DRAIN_TIMEOUT;
+use seedbed_clients::workload::is_control_plane_node;
+use seedbed_core::domain::rfc3339;
+use seedbed_core::objects::names;
 
-use crate::controllers::known_pools::ExistingPool;
-use crate::domain::rfc3339;
-use crate::objects::names;
-use crate::workload::drain_rules::DRAIN_TIMEOUT;
-use crate::workload::is_control_plane_node;
+use crate::known_pools::ExistingPool;
 
 /// How long a Node is left alone after its pool was deleted. A recreated pool takes it over, and no pod should be evicted if
 /// the control plane is being deleted as well, for example with its namespace.

@@ -1,11 +1,12 @@
 //! Problems of machines that keep others from being changed. Pure.
 
-use crate::controllers::control_plane::live::Live;
-use crate::controllers::control_plane::machine_rows::awaited;
-use crate::controllers::control_plane::status::lacking;
-use crate::crd::RolloutStrategy;
-use crate::domain::{ControlPlane, Machine};
-use crate::rollout::{Serving, repaired};
+use seedbed_core::crd::RolloutStrategy;
+use seedbed_core::domain::{ControlPlane, Machine};
+use seedbed_core::rollout::{Serving, repaired};
+
+use crate::control_plane::live::Live;
+use crate::control_plane::machine_rows::awaited;
+use crate::control_plane::status::lacking;
 
 /// Why no machine may begin; `None`: nothing prevents it. `is_down`: the only machine has been down for some minutes.
 pub fn missing(
@@ -47,13 +48,13 @@ fn idle_node(control_plane: &ControlPlane, live: &Live, machines: &[Serving]) ->
 #[cfg(test)]
 mod tests {
     use k8s_openapi::api::core::v1::Node;
+    use seedbed_clients::workload::{NodeView, Readiness};
+    use seedbed_core::domain::NodeName;
+    use seedbed_core::pki::fixture;
+    use seedbed_core::rollout::{InPlace, Running};
     use serde_json::json;
 
     use super::*;
-    use crate::domain::NodeName;
-    use crate::pki::fixture;
-    use crate::rollout::{InPlace, Running};
-    use crate::workload::{NodeView, Readiness};
 
     /// Three machines whose API servers lack a new argument.
     fn world() -> (Live, Vec<Serving>) {

@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
+use seedbed_clients::kube_ext::owner;
+use seedbed_core::conditions::{Reason, STALLED};
+use seedbed_core::domain::{ControlPlane, Etcd, Problem, ProblemReason, sha256_hex, show};
+use seedbed_core::manifests::api_server_files::{ENCRYPTION, encryption_of, encrypts, has_keys};
+use seedbed_core::objects::etcd_cluster::orphaned;
+use seedbed_core::objects::names;
+use seedbed_core::pki::problem::{Defect, PkiProblem};
+use seedbed_core::pki::secret_names::{self, ENCRYPTION_KEY, PRIVATE_KEY};
+use seedbed_core::pki::{EncryptionKeys, ServiceAccountKeys};
 
 use super::Facts;
-use crate::conditions::{Reason, STALLED};
-use crate::controllers::control_plane::etcd;
-use crate::controllers::machine_secrets::plan::{Plan, Write};
-use crate::domain::{ControlPlane, Etcd, Problem, ProblemReason, sha256_hex, show};
-use crate::kube_ext::owner;
-use crate::manifests::api_server_files::{ENCRYPTION, encryption_of, encrypts, has_keys};
-use crate::objects::etcd_cluster::orphaned;
-use crate::objects::names;
-use crate::pki::problem::{Defect, PkiProblem};
-use crate::pki::secret_names::{self, ENCRYPTION_KEY, PRIVATE_KEY};
-use crate::pki::{EncryptionKeys, ServiceAccountKeys};
+use crate::control_plane::etcd;
+use crate::machine_secrets::plan::{Plan, Write};
 
 /// What an earlier ControlPlane of this name has left behind for the garbage collector. None of it may be reused.
 pub fn left_over(facts: &Facts<'_>) -> Option<String> {
@@ -181,15 +181,15 @@ fn any_write(plan: &Plan, path: &str, holds: impl Fn(&str, Option<&str>) -> bool
 
 #[cfg(test)]
 mod tests {
+    use seedbed_core::crd::Arg;
+    use seedbed_core::domain::{Profile, UserFile};
+    use seedbed_core::manifests::api_server_files::encryption;
+    use seedbed_core::pki::fixture;
     use serde_json::json;
     use zeroize::Zeroizing;
 
     use super::*;
-    use crate::controllers::machine_secrets::plan::MachineConfigs;
-    use crate::crd::Arg;
-    use crate::domain::{Profile, UserFile};
-    use crate::manifests::api_server_files::encryption;
-    use crate::pki::fixture;
+    use crate::machine_secrets::plan::MachineConfigs;
 
     /// A plan that publishes a machine config with another version of a file.
     fn replacing(path: &str, [old, new]: [&str; 2]) -> Plan {

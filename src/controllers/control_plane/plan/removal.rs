@@ -5,11 +5,12 @@
 
 use std::time::Duration;
 
-use crate::controllers::control_plane::live::Live;
-use crate::controllers::machines::{Action, Step};
-use crate::crd::{self, EtcdCluster};
-use crate::domain::ControlPlane;
-use crate::resolve::control_plane::shutdown_delay;
+use seedbed_core::crd::{self, EtcdCluster};
+use seedbed_core::domain::ControlPlane;
+use seedbed_core::resolve::control_plane::shutdown_delay;
+
+use crate::control_plane::live::Live;
+use crate::machines::{Action, Step};
 
 /// Time for the request to reach agent and kubelet, and for the last requests of clients to finish.
 const MARGIN: Duration = Duration::from_secs(15);

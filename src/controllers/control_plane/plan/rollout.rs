@@ -3,23 +3,23 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
+use seedbed_core::bounds::Bound;
+use seedbed_core::crd::{self, EtcdCluster, RolloutStatus, RolloutStep};
+use seedbed_core::domain::{Machine, NodeName, untrusted};
+use seedbed_core::machine::Wanted;
+use seedbed_core::objects::marks::Mark;
+use seedbed_core::resolve::control_plane::Resolved;
+use seedbed_core::resolve::control_plane::endpoint::Endpoints;
+use seedbed_core::rollout::group::{GroupMachine, MachineGroup, MemberState, Seed};
+use seedbed_core::rollout::{Facts, Upgrade, newest_shown, unsettled_etcd};
 
 use super::alone::is_down;
 use super::missing::missing;
 use super::upgrade::{running_version, upgrade};
-use crate::bounds::Bound;
-use crate::controllers::backups::awaited;
-use crate::controllers::control_plane::live::Live;
-use crate::controllers::control_plane::status::lacking;
-use crate::controllers::machines::Quorum;
-use crate::crd::{self, EtcdCluster, RolloutStatus, RolloutStep};
-use crate::domain::{Machine, NodeName, untrusted};
-use crate::machine::Wanted;
-use crate::objects::marks::Mark;
-use crate::resolve::control_plane::Resolved;
-use crate::resolve::control_plane::endpoint::Endpoints;
-use crate::rollout::group::{GroupMachine, MachineGroup, MemberState, Seed};
-use crate::rollout::{Facts, Upgrade, newest_shown, unsettled_etcd};
+use crate::backups::awaited;
+use crate::control_plane::live::Live;
+use crate::control_plane::status::lacking;
+use crate::machines::Quorum;
 
 /// When each stored certificate expires, and what agents should find.
 type Configs<'a> = (

@@ -5,21 +5,21 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
+use seedbed_core::crd::{self, RotationStatus};
+use seedbed_core::domain::{ControlPlane, Problem, ProblemReason, Profile, sha256_hex, untrusted};
+use seedbed_core::machine::{keys, reported};
+use seedbed_core::manifests::api_server_files::{ENCRYPTION, encryption, encrypts};
+use seedbed_core::objects::names;
+use seedbed_core::pki::rotation::steps::{Next, StoredKeys};
+use seedbed_core::pki::rotation::{Edit, Key, Phase};
+use seedbed_core::pki::{EncryptionKeys, secret_names};
+use seedbed_core::resolve::control_plane::Resolved;
+use seedbed_core::rollout::{approval, approved, short_hash};
 use serde_json::json;
 
-use crate::controllers::control_plane::live::Live;
-use crate::controllers::following;
-use crate::controllers::machine_secrets::plan::Blocked;
-use crate::crd::{self, RotationStatus};
-use crate::domain::{ControlPlane, Problem, ProblemReason, Profile, sha256_hex, untrusted};
-use crate::machine::{keys, reported};
-use crate::manifests::api_server_files::{ENCRYPTION, encryption, encrypts};
-use crate::objects::names;
-use crate::pki::rotation::steps::{Next, StoredKeys};
-use crate::pki::rotation::{Edit, Key, Phase};
-use crate::pki::{EncryptionKeys, secret_names};
-use crate::resolve::control_plane::Resolved;
-use crate::rollout::{approval, approved, short_hash};
+use crate::control_plane::live::Live;
+use crate::following;
+use crate::machine_secrets::plan::Blocked;
 
 const NEEDS: &str = "needs spec.agent.enabled and spec.rollout.strategy: InPlace";
 

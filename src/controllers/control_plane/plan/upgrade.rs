@@ -4,24 +4,24 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use kube::ResourceExt;
-
-use crate::bounds::Bound;
-use crate::conditions::Cause;
-use crate::controllers::control_plane::live::Live;
-use crate::controllers::control_plane::observe::Observed;
-use crate::crd::{self, EtcdCluster, PublishedVersions, RolloutStatus};
-use crate::domain::{ControlPlane, KubeVersion, Machine, Problem, ProblemReason, untrusted};
-use crate::machine::programs::needed_containerd;
-use crate::machine::{Account, KubeletChange, MachinePod};
-use crate::objects::{ledger, names};
-use crate::pki::secret_names::machine_config;
-use crate::resolve::control_plane::endpoint::Endpoints;
-use crate::resolve::control_plane::{Resolved, known_version};
-use crate::rollout::Upgrade;
-use crate::versions::{
+use seedbed_core::bounds::Bound;
+use seedbed_core::conditions::Cause;
+use seedbed_core::crd::{self, EtcdCluster, PublishedVersions, RolloutStatus};
+use seedbed_core::domain::{ControlPlane, KubeVersion, Machine, Problem, ProblemReason, untrusted};
+use seedbed_core::machine::programs::needed_containerd;
+use seedbed_core::machine::{Account, KubeletChange, MachinePod};
+use seedbed_core::objects::{ledger, names};
+use seedbed_core::pki::secret_names::machine_config;
+use seedbed_core::resolve::control_plane::endpoint::Endpoints;
+use seedbed_core::resolve::control_plane::{Resolved, known_version};
+use seedbed_core::rollout::Upgrade;
+use seedbed_core::versions::{
     KUBELETS_BEHIND, Oldest, UpgradeStep, etcd_minor, etcd_release, etcd_upgrade_fault, release,
     upgrade_steps,
 };
+
+use crate::control_plane::live::Live;
+use crate::control_plane::observe::Observed;
 
 /// How many of the Nodes that hold back an upgrade are named.
 const NAMED: usize = 8;

@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use seedbed_core::domain::{ControlPlane, InitialCluster, Machine, NodeName};
+use seedbed_core::machine::{MachinePod, MachineSpec, Wanted, WantedFile, main_image};
+use seedbed_core::machine_config::machine_contents;
+use seedbed_core::pki::inventory::machine_leaves;
+use seedbed_core::pki::state::PkiState;
+use seedbed_core::versions::{self, Component};
+
 use super::Facts;
-use crate::domain::{ControlPlane, InitialCluster, Machine, NodeName};
-use crate::machine::{MachinePod, MachineSpec, Wanted, WantedFile, main_image};
-use crate::machine_config::machine_contents;
-use crate::pki::inventory::machine_leaves;
-use crate::pki::state::PkiState;
-use crate::versions::{self, Component};
 
 /// What the agent of `machine` should find, whose desired state is `spec`. `known` has the files of other machines, to share
 /// equal ones. `None` without an agent.
@@ -83,15 +84,15 @@ mod tests {
     use std::collections::BTreeMap;
 
     use jiff::Timestamp;
+    use seedbed_core::crd::{Arg, PatchTarget};
+    use seedbed_core::domain::{Etcd, InitialClusterState, Member, Patch, PatchChange, UserFile};
+    use seedbed_core::machine::{Account, restart_steps};
+    use seedbed_core::pki::fixture;
+    use seedbed_core::pki::issue::issue_control_plane;
     use serde_json::json;
     use zeroize::Zeroizing;
 
     use super::*;
-    use crate::crd::{Arg, PatchTarget};
-    use crate::domain::{Etcd, InitialClusterState, Member, Patch, PatchChange, UserFile};
-    use crate::machine::{Account, restart_steps};
-    use crate::pki::fixture;
-    use crate::pki::issue::issue_control_plane;
 
     /// The stored keys and certificates of a control plane.
     fn stored(control_plane: &ControlPlane) -> PkiState {

@@ -1,16 +1,16 @@
 use std::sync::Arc;
 
+use seedbed_clients::fixture::served;
+use seedbed_clients::runtime::clock::Clock;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::controllers::context::ObjectContext;
-use crate::controllers::context::tests::over;
-use crate::controllers::control_plane::memory::Memory;
-use crate::controllers::control_plane::reconcile;
-use crate::controllers::fair_limit::{FairLimit, Priority, PriorityGate};
-use crate::kube_ext::fixture::served;
+use crate::context::ObjectContext;
+use crate::context::tests::over;
+use crate::control_plane::memory::Memory;
+use crate::control_plane::reconcile;
+use crate::fair_limit::{FairLimit, Priority, PriorityGate};
 use crate::minimal;
-use crate::runtime::clock::Clock;
 
 /// Otherwise it, or the next one, would be changed without anybody's approval.
 #[test]

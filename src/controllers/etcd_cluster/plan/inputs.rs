@@ -6,17 +6,17 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use kube::ResourceExt;
-
-use super::super::observed::Observed;
-use crate::bounds::Bound;
-use crate::crd::{
+use seedbed_core::bounds::Bound;
+use seedbed_core::crd::{
     Announcement, EtcdCluster, EtcdClusterStatus, Ledger, Machine, NodeLossAction, PendingOperation,
 };
-use crate::domain::{ClusterId, MemberId, parse_go_duration, peer_url, rfc3339};
-use crate::membership::{
+use seedbed_core::domain::{ClusterId, MemberId, parse_go_duration, peer_url, rfc3339};
+use seedbed_core::membership::{
     Candidate, Facts, Goal, Loss, Marks, Operation, Recorded, RecordedMember, Step,
 };
-use crate::objects::{ledger, names};
+use seedbed_core::objects::{ledger, names};
+
+use super::super::observed::Observed;
 
 /// Default of `nodeLoss.timeout`.
 const LOSS_TIMEOUT: Duration = Duration::from_secs(300);
@@ -169,7 +169,7 @@ pub fn announce(cluster: &EtcdCluster, ledger: &mut Ledger) -> Result<(), String
 }
 
 /// The names in the annotation `seedbed.dev/reimaged`.
-pub(crate) fn machines_in(annotation: &str) -> impl Iterator<Item = &str> {
+pub fn machines_in(annotation: &str) -> impl Iterator<Item = &str> {
     annotation.split([',', ' ']).filter(|name| !name.is_empty())
 }
 

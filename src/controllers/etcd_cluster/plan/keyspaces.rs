@@ -7,9 +7,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::bounds::Bound;
-use crate::crd::{Keyspace as Record, KeyspacePhase};
-use crate::domain::{Access, AccessCall, AccessQuestion, Grant, Keyspace, ROOT};
+use seedbed_core::bounds::Bound;
+use seedbed_core::crd::{Keyspace as Record, KeyspacePhase};
+use seedbed_core::domain::{Access, AccessCall, AccessQuestion, Grant, Keyspace, ROOT};
 
 /// A ControlPlane that refers to the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]

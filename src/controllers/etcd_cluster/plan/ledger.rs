@@ -1,12 +1,12 @@
 //! Updates the ledger with what has become certain. Pure.
 
 use jiff::Timestamp;
+use seedbed_core::crd::{Join, Ledger, MemberSlot, PendingOperation};
+use seedbed_core::domain::{MemberId, rfc3339};
+use seedbed_core::membership::{Departed, Facts, ListedMember, MAX_ATTEMPTS, MemberViews};
+use seedbed_core::objects::ledger as read;
 
 use super::inputs::last_generation;
-use crate::crd::{Join, Ledger, MemberSlot, PendingOperation};
-use crate::domain::{MemberId, rfc3339};
-use crate::membership::{Departed, Facts, ListedMember, MAX_ATTEMPTS, MemberViews};
-use crate::objects::ledger as read;
 
 /// Most tombstones that are kept, newest last. The status has room for no more.
 const MOST_TOMBSTONES: usize = 1024;
@@ -162,7 +162,7 @@ pub fn bury(ledger: &mut Ledger, id: &str) {
 }
 
 /// Forgets machines that are neither in the inventory nor have a member.
-pub fn forget_strangers(ledger: &mut Ledger, inventory: &[crate::crd::Machine]) {
+pub fn forget_strangers(ledger: &mut Ledger, inventory: &[seedbed_core::crd::Machine]) {
     let slots: Vec<String> = read::members(ledger)
         .map(|member| member.slot.machine.clone())
         .collect();
@@ -173,11 +173,11 @@ pub fn forget_strangers(ledger: &mut Ledger, inventory: &[crate::crd::Machine]) 
 
 #[cfg(test)]
 mod tests {
+    use seedbed_core::domain::ClusterId;
+    use seedbed_core::membership::{Answer, MemberView};
     use serde_json::json;
 
     use super::*;
-    use crate::domain::ClusterId;
-    use crate::membership::{Answer, MemberView};
 
     /// A founder may start and die before it is asked. It must not start again on a new disk.
     #[test]

@@ -9,25 +9,25 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use seedbed_clients::kube_ext::owner;
+use seedbed_core::conditions::Reason;
+use seedbed_core::crd;
+use seedbed_core::domain::{EtcdCluster, InitialCluster, Machine, Problem};
+use seedbed_core::machine::{MachineSpec, Wanted, WantedFile};
+use seedbed_core::machine_config::etcd_machine_contents;
+use seedbed_core::manifests::check_etcd_patches;
+use seedbed_core::objects::secrets::SecretMaker;
+use seedbed_core::objects::{ledger, names};
+use seedbed_core::pki::inventory::etcd_machine_leaves;
+use seedbed_core::pki::plan::plan_etcd_cluster;
+use seedbed_core::pki::state::{PkiState, Secrets};
+use seedbed_core::pki::{MachinePki, secret_names};
 
 use super::rollout::refused_release;
-use crate::conditions::Reason;
-use crate::controllers::machine_secrets::plan::{
+use crate::machine_secrets::plan::{
     MachineFiles, Plan, issue, observed_data, publish, unfit_machine,
 };
-use crate::controllers::published_spec::Previous;
-use crate::crd;
-use crate::domain::{EtcdCluster, InitialCluster, Machine, Problem};
-use crate::kube_ext::owner;
-use crate::machine::{MachineSpec, Wanted, WantedFile};
-use crate::machine_config::etcd_machine_contents;
-use crate::manifests::check_etcd_patches;
-use crate::objects::secrets::SecretMaker;
-use crate::objects::{ledger, names};
-use crate::pki::inventory::etcd_machine_leaves;
-use crate::pki::plan::plan_etcd_cluster;
-use crate::pki::state::{PkiState, Secrets};
-use crate::pki::{MachinePki, secret_names};
+use crate::published_spec::Previous;
 
 /// What the plan is based on.
 pub struct Facts<'a> {

@@ -4,6 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use seedbed_core::conditions::Clauses;
+use seedbed_core::crd::{Decision as Row, EtcdClusterStatus, Ledger, PendingOperation};
+use seedbed_core::domain::rfc3339;
+use seedbed_core::machine::member::MemberFault;
+use seedbed_core::membership::{
+    Decision, Facts, Health, History, Invariant, Member, Operation, Outcome, ProbeRound, Progress,
+    Recorded, RecordedMember, Step, evidence, lacks_replacement, plan,
+};
 
 use super::super::observed::Observed;
 use super::super::wording::{CLOSED, GIVEN_UP, Phrase, VERIFIED, is_wait};
@@ -12,14 +20,6 @@ use super::inputs::{
 };
 use super::timer::Timer;
 use super::{Times, ledger};
-use crate::conditions::Clauses;
-use crate::crd::{Decision as Row, EtcdClusterStatus, Ledger, PendingOperation};
-use crate::domain::rfc3339;
-use crate::machine::member::MemberFault;
-use crate::membership::{
-    Decision, Facts, Health, History, Invariant, Member, Operation, Outcome, ProbeRound, Progress,
-    Recorded, RecordedMember, Step, evidence, lacks_replacement, plan,
-};
 
 /// Number of decisions that the status keeps.
 pub(super) const KEPT_DECISIONS: usize = 20;

@@ -6,18 +6,20 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
+use seedbed_core::crd::{
+    Decision, EtcdCluster, EtcdClusterSpec, EtcdClusterStatus, Join, Ledger, Machine, MemberSlot,
+    RestoreMachine, RestorePlan, RestoreRole,
+};
+use seedbed_core::domain::{self, ClusterId, MemberId};
+use seedbed_core::membership::{
+    ListedMember, MAX_ATTEMPTS, machine_and_generation, member_name, quorum,
+};
+use seedbed_core::objects::ledger;
 
 use super::super::observed::Observed;
 use super::inputs::{accepted_cluster, last_generation};
 use super::ledger::{bury, remove};
 use super::membership::KEPT_DECISIONS;
-use crate::crd::{
-    Decision, EtcdCluster, EtcdClusterSpec, EtcdClusterStatus, Join, Ledger, Machine, MemberSlot,
-    RestoreMachine, RestorePlan, RestoreRole,
-};
-use crate::domain::{self, ClusterId, MemberId};
-use crate::membership::{ListedMember, MAX_ATTEMPTS, machine_and_generation, member_name, quorum};
-use crate::objects::ledger;
 
 /// Generations to skip after a restore. Members that were added and removed since the backup have left no
 /// trace, and their names must not be reused.

@@ -5,21 +5,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use seedbed_core::bounds::Bound;
+use seedbed_core::crd::{self, RolloutPhase, RolloutStatus, RolloutStrategy};
+use seedbed_core::domain::{EtcdCluster, Machine, NodeName, Problem, ProblemReason, untrusted};
+use seedbed_core::machine::KnownRevisions;
+use seedbed_core::membership::{MemberHealth, MemberViews, health};
+use seedbed_core::objects::marks::Mark;
+use seedbed_core::rollout::group::{GroupMachine, MachineGroup, MemberState, Role, Seed};
+use seedbed_core::rollout::{Facts, MachineAnswers, newest_shown};
+use seedbed_core::versions::{etcd_release, etcd_upgrade_fault};
 
-use crate::bounds::Bound;
-use crate::controllers::backups::{awaited, upgrade_of_etcd};
-use crate::controllers::machine_secrets::plan::Revisions;
-use crate::controllers::machines::rollout_status::Standing;
-use crate::controllers::machines::{Desired, Quorum};
-use crate::controllers::requeue;
-use crate::crd::{self, RolloutPhase, RolloutStatus, RolloutStrategy};
-use crate::domain::{EtcdCluster, Machine, NodeName, Problem, ProblemReason, untrusted};
-use crate::machine::KnownRevisions;
-use crate::membership::{MemberHealth, MemberViews, health};
-use crate::objects::marks::Mark;
-use crate::rollout::group::{GroupMachine, MachineGroup, MemberState, Role, Seed};
-use crate::rollout::{Facts, MachineAnswers, newest_shown};
-use crate::versions::{etcd_release, etcd_upgrade_fault};
+use crate::backups::{awaited, upgrade_of_etcd};
+use crate::machine_secrets::plan::Revisions;
+use crate::machines::rollout_status::Standing;
+use crate::machines::{Desired, Quorum};
+use crate::requeue;
 
 /// Requeue time while a machine is being changed.
 const CHANGING: Duration = Duration::from_secs(2);

@@ -12,16 +12,18 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use proptest::prelude::*;
+use seedbed_core::crd::{EtcdCluster, Ledger, PendingOperation};
+use seedbed_core::domain::{ClusterId, MemberId};
+use seedbed_core::membership::{
+    Alarm, Answer, History, ListedMember, MemberView, MemberViews, Step,
+};
+use seedbed_core::objects::marks::Mark;
 use serde_json::{Value, json};
 
 use super::super::observed::{LedgerBackup, Observed};
 use super::super::status::status;
 use super::{Plan, Times, plan};
-use crate::crd::{EtcdCluster, Ledger, PendingOperation};
-use crate::domain::{ClusterId, MemberId};
-use crate::membership::{Alarm, Answer, History, ListedMember, MemberView, MemberViews, Step};
 use crate::minimal;
-use crate::objects::marks::Mark;
 
 /// A cluster of three that was founded, with a fourth machine in the inventory.
 struct World {
@@ -103,10 +105,10 @@ impl World {
 
     fn observed(&self) -> Observed {
         let cluster = self.object();
-        let ledger = crate::objects::ledger::founded(Some(&cluster))
+        let ledger = seedbed_core::objects::ledger::founded(Some(&cluster))
             .cloned()
             .unwrap();
-        let members = crate::controllers::etcd_cluster::probe::members(&ledger)
+        let members = crate::etcd_cluster::probe::members(&ledger)
             .into_iter()
             .map(|expected| {
                 let listed = self
@@ -284,11 +286,10 @@ impl World {
     fn reimaged(&mut self) -> Vec<String> {
         let plan = self.round();
         let known = plan.members.membership().expect("members");
-        let lost = known
-            .facts
-            .listed()
-            .iter()
-            .filter(|member| matches!(member.loss, Some(crate::membership::Loss::Reimaged)));
+        let lost =
+            known.facts.listed().iter().filter(|member| {
+                matches!(member.loss, Some(seedbed_core::membership::Loss::Reimaged))
+            });
         let mut lost: Vec<String> = lost.filter_map(|member| member.machine.clone()).collect();
         lost.sort();
         lost

@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-
-use crate::crd::PendingOperation;
-use crate::machine::API_SERVER_PAUSE;
+use seedbed_core::crd::PendingOperation;
+use seedbed_core::machine::API_SERVER_PAUSE;
 
 /// Pause before the second attempt at a step. It doubles each time.
 const FIRST_PAUSE: Duration = Duration::from_secs(5);

@@ -1,14 +1,14 @@
 //! The rows of the cluster's own machines, and whether these are up to date.
 
 use jiff::Timestamp;
+use seedbed_core::conditions::{Cause, Conditions, Reason, State, UP_TO_DATE};
+use seedbed_core::crd::{EtcdCluster, MachineStatus};
+use seedbed_core::domain::Machine;
+use seedbed_core::objects::ledger::has_booted;
+use seedbed_core::pki::secret_names;
 
-use crate::conditions::{Cause, Conditions, Reason, State, UP_TO_DATE};
-use crate::controllers::etcd_cluster::plan::rollout::{self, Live};
-use crate::controllers::machines::status as machine_status;
-use crate::crd::{EtcdCluster, MachineStatus};
-use crate::domain::Machine;
-use crate::objects::ledger::has_booted;
-use crate::pki::secret_names;
+use crate::etcd_cluster::plan::rollout::{self, Live};
+use crate::machines::status as machine_status;
 
 /// One row per machine with a member. Without agents, only what it has joined with and the certificates that it serves are
 /// known.
@@ -56,15 +56,15 @@ mod tests {
     use std::collections::BTreeMap;
     use std::sync::Arc;
 
+    use seedbed_core::domain::NodeName;
+    use seedbed_core::pki::fixture;
+    use seedbed_core::rollout::{MachineAnswers, TlsServer};
     use serde_json::json;
 
     use super::*;
-    use crate::controllers::etcd_cluster::plan::rollout::Published;
-    use crate::controllers::machines::rollout_status::Standing;
-    use crate::domain::NodeName;
+    use crate::etcd_cluster::plan::rollout::Published;
+    use crate::machines::rollout_status::Standing;
     use crate::minimal;
-    use crate::pki::fixture;
-    use crate::rollout::{MachineAnswers, TlsServer};
 
     #[test]
     fn without_agents_only_what_members_show_is_told() {

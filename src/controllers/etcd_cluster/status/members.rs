@@ -1,20 +1,20 @@
 //! The rows of the members, by their own answers.
 
 use jiff::Timestamp;
-
-use crate::bounds::Bound;
-use crate::controllers::etcd_cluster::observed::Observed;
-use crate::controllers::etcd_cluster::plan::membership::Membership;
-use crate::crd::{EtcdClusterStatus, MemberRole, MemberStatus};
-use crate::domain::{MemberId, rfc3339, untrusted};
-use crate::membership::{
+use seedbed_core::bounds::Bound;
+use seedbed_core::crd::{EtcdClusterStatus, MemberRole, MemberStatus};
+use seedbed_core::domain::{MemberId, rfc3339, untrusted};
+use seedbed_core::membership::{
     Alarm, Answer, MemberHealth, MemberView, MemberViews, Role, health, lag_entries,
 };
+
+use crate::etcd_cluster::observed::Observed;
+use crate::etcd_cluster::plan::membership::Membership;
 
 /// A row is written again when the member's database has changed by more than one part in this many.
 const DB_SIZE_SHARE: i64 = 4;
 /// Rows do not follow the size of a database up to this, so that an idle cluster causes no writes.
-pub(crate) const SMALL_DB_BYTES: i64 = 100 << 20;
+pub const SMALL_DB_BYTES: i64 = 100 << 20;
 
 /// One row per member. If only figures or the time have changed, the stored row is kept, so that a
 /// steady cluster causes no writes.
@@ -131,8 +131,9 @@ fn alarms_of(member: MemberId, reported: &[Alarm]) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use seedbed_core::membership::AlarmKind;
+
     use super::*;
-    use crate::membership::AlarmKind;
 
     #[test]
     fn no_member_is_blamed_for_the_alarm_of_another() {

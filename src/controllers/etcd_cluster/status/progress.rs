@@ -1,11 +1,12 @@
 //! Describes the state of the cluster for people. Pure.
 
-use crate::conditions::Reason;
-use crate::controllers::etcd_cluster::observed::Observed;
-use crate::controllers::etcd_cluster::plan::membership::Membership;
-use crate::controllers::etcd_cluster::plan::{Members, Plan};
-use crate::membership::{AlarmKind, Freeze, MemberHealth, health, quorum};
-use crate::objects::ledger;
+use seedbed_core::conditions::Reason;
+use seedbed_core::membership::{AlarmKind, Freeze, MemberHealth, health, quorum};
+use seedbed_core::objects::ledger;
+
+use crate::etcd_cluster::observed::Observed;
+use crate::etcd_cluster::plan::membership::Membership;
+use crate::etcd_cluster::plan::{Members, Plan};
 
 /// Whether there are as many voters as wanted, all of them are healthy, none would start on an empty disk (I9), and etcd
 /// accepts writes. During the founding, the founders are those that are wanted.

@@ -2,22 +2,22 @@
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-
-use super::machines::up_to_date;
-use super::{TYPES, with_conditions};
-use crate::conditions::{
+use seedbed_clients::kube_ext::events::EventSpec;
+use seedbed_core::conditions::{
     AGENTS_CONNECTED, AVAILABLE, CERTIFICATES_VALID, Conditions, ETCD_HEALTHY, EventReason,
     KEYSPACES_READY, MACHINE_CONFIGS_PUBLISHED, PAUSED, Reason, STALLED, State, UP_TO_DATE,
     without_probes,
 };
-use crate::controllers::etcd_cluster::machines::Machines;
-use crate::controllers::etcd_cluster::plan::keyspaces;
-use crate::controllers::machine_secrets::plan::Blocked;
-use crate::controllers::machines::rollout_status::{self, Rollout, Standing};
-use crate::controllers::machines::status::{agents_connected, in_use};
-use crate::crd::{EtcdCluster, EtcdClusterStatus, Keyspace, KeyspacePhase};
-use crate::kube_ext::events::EventSpec;
-use crate::objects::adopted;
+use seedbed_core::crd::{EtcdCluster, EtcdClusterStatus, Keyspace, KeyspacePhase};
+use seedbed_core::objects::adopted;
+
+use super::machines::up_to_date;
+use super::{TYPES, with_conditions};
+use crate::etcd_cluster::machines::Machines;
+use crate::etcd_cluster::plan::keyspaces;
+use crate::machine_secrets::plan::Blocked;
+use crate::machines::rollout_status::{self, Rollout, Standing};
+use crate::machines::status::{agents_connected, in_use};
 
 /// Conditions that only such a cluster has.
 const OWN_TYPES: [&str; 3] = [
@@ -178,11 +178,11 @@ pub fn held(
 mod tests {
     use std::collections::BTreeMap;
 
+    use seedbed_core::conditions::{READY, RECONCILING};
+    use seedbed_core::domain::{CERTIFICATES_PATH, Problem, ProblemReason};
     use serde_json::json;
 
     use super::*;
-    use crate::conditions::{READY, RECONCILING};
-    use crate::domain::{CERTIFICATES_PATH, Problem, ProblemReason};
     use crate::minimal;
 
     fn ready(blocked: Option<Blocked>, expiry: i64) -> (Conditions, bool) {

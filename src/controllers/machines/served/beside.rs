@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use futures::stream::{self, StreamExt};
 use jiff::Timestamp;
+use seedbed_clients::dialer::Dialer;
+use seedbed_core::domain::{HostPort, NodeName};
+use seedbed_core::rollout::{ServedCertificates, TlsServer};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{Installation, PERIOD, expiry};
-use crate::controllers::dialer::Dialer;
-use crate::controllers::load::Load;
-use crate::domain::{HostPort, NodeName};
-use crate::rollout::{ServedCertificates, TlsServer};
+use crate::load::Load;
 
 /// A port that has not answered is asked again after this time.
 const RETRY: Duration = Duration::from_secs(300);
@@ -167,17 +167,17 @@ fn lock<T>(kept: &Mutex<T>) -> MutexGuard<'_, T> {
 
 #[cfg(test)]
 mod tests {
+    use seedbed_clients::dialer::Network;
+    use seedbed_clients::fixture::tls_server;
+    use seedbed_clients::runtime::clock::Clock;
+    use seedbed_core::crd::KeyAlgorithm;
+    use seedbed_core::pki::Ca;
+    use seedbed_core::pki::issue::issue_ca;
     use tokio::io::AsyncReadExt;
     use tokio::time::{sleep, timeout};
 
     use super::*;
-    use crate::controllers::dialer::Network;
-    use crate::controllers::machines::served::{DEADLINE, tests::silent_port};
-    use crate::crd::KeyAlgorithm;
-    use crate::pki::Ca;
-    use crate::pki::issue::issue_ca;
-    use crate::runtime::clock::Clock;
-    use crate::workload::client::tests::tls_server;
+    use crate::machines::served::{DEADLINE, tests::silent_port};
 
     const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
     /// Any connection has arrived by then.

@@ -1,11 +1,11 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use seedbed_core::conditions::{State, UP_TO_DATE};
+use seedbed_core::domain::Machine;
+use seedbed_core::domain::Profile;
+use seedbed_core::machine::{DeviationKind, KubeletChange, LackingFile, RestartProgress};
+use seedbed_core::pki::fixture;
 
 use super::*;
-use crate::conditions::{State, UP_TO_DATE};
-use crate::domain::Machine;
-use crate::domain::Profile;
-use crate::machine::{DeviationKind, KubeletChange, LackingFile, RestartProgress};
-use crate::pki::fixture;
 
 /// A machine on which somebody has edited a file, if any.
 fn reported(machine: &Machine, edited: Option<(&str, Impact)>) -> Accounts {

@@ -2,15 +2,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use kube::client::Body;
+use seedbed_clients::kube_ext::bounded::AnswerLimitLayer;
+use seedbed_clients::runtime::clock::Clock;
+use seedbed_core::tokens::request::fixture::of_kubelet;
+use seedbed_core::tokens::{Refusal, TokenSlot};
 use serde_json::json;
 use tower::Layer as _;
 
 use super::*;
-use crate::controllers::context::tests::alone;
-use crate::kube_ext::bounded::AnswerLimitLayer;
-use crate::runtime::clock::Clock;
-use crate::tokens::request::fixture::of_kubelet;
-use crate::tokens::{Refusal, TokenSlot};
+use crate::context::tests::alone;
 
 /// Whoever has a token can make a request that is almost as large as etcd allows, or as the operator reads. With an answer in it,
 /// it is larger.

@@ -1,12 +1,13 @@
 //! Certificates of the agents of workers, which are stored next to each machine's user data. Pure.
 
+use seedbed_core::domain::{NodeName, Problem, ProblemReason};
+use seedbed_core::manifests::AgentCredentials;
+use seedbed_core::pki::plan::{PkiStep, plan_for};
+use seedbed_core::pki::secret_names::{leaf_certificate, leaf_key};
+use seedbed_core::pki::state::{PkiState, Secrets, Signers};
+use seedbed_core::pki::{Ca, Leaf, inventory};
+
 use super::Facts;
-use crate::domain::{NodeName, Problem, ProblemReason};
-use crate::manifests::AgentCredentials;
-use crate::pki::plan::{PkiStep, plan_for};
-use crate::pki::secret_names::{leaf_certificate, leaf_key};
-use crate::pki::state::{PkiState, Secrets, Signers};
-use crate::pki::{Ca, Leaf, inventory};
 
 /// Certificates to issue before machine configs can be rendered.
 pub struct Certify {

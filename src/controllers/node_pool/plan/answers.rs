@@ -5,17 +5,17 @@ use std::net::IpAddr;
 
 use jiff::SignedDuration;
 use k8s_openapi::api::core::v1::Node;
+use seedbed_core::bounds::Bound;
+use seedbed_core::domain::{NodeName, Workers};
+use seedbed_core::resolve::node_pool::is_control_plane;
+use seedbed_core::tokens::request::{
+    Bearer, OpenPlace, Request, judge_listed, judge_open, node_asked_for,
+};
+use seedbed_core::tokens::serving::{self, KnownNode, Reserved};
+use seedbed_core::tokens::{Approval, Refusal, SHARED, TokenSlot};
 
 use super::Facts;
 use super::members::Members;
-use crate::bounds::Bound;
-use crate::domain::{NodeName, Workers};
-use crate::resolve::node_pool::is_control_plane;
-use crate::tokens::request::{
-    Bearer, OpenPlace, Request, judge_listed, judge_open, node_asked_for,
-};
-use crate::tokens::serving::{self, KnownNode, Reserved};
-use crate::tokens::{Approval, Refusal, SHARED, TokenSlot};
 
 /// The answer to a request: an approval with a sentence for people, or the reason for a denial.
 pub struct Answer {

@@ -5,24 +5,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kube::ResourceExt;
+use seedbed_core::bounds::Bound;
+use seedbed_core::domain::{NodeName, NodePool, Problem, ProblemReason, Workers};
+use seedbed_core::machine::{BOOTSTRAP_KUBECONFIG, MachineSpec, Wanted};
+use seedbed_core::machine_config::{Contents, MachineConfig, worker_contents};
+use seedbed_core::objects::secrets::in_place;
+use seedbed_core::pki::Leaf;
+use seedbed_core::pki::secret_names::CERTIFICATE;
+use seedbed_core::pki::state::PkiState;
+use seedbed_core::tokens::plan::{self as tokens, Renewal};
+use seedbed_core::tokens::{SHARED, Token};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
 use super::agents::{self, Certify};
 use super::members::Members;
 use super::{Facts, Publication, revision_of};
-use crate::bounds::Bound;
-use crate::controllers::following;
-use crate::controllers::node_pool::observe::Observed;
-use crate::domain::{NodeName, NodePool, Problem, ProblemReason, Workers};
-use crate::machine::{BOOTSTRAP_KUBECONFIG, MachineSpec, Wanted};
-use crate::machine_config::{Contents, MachineConfig, worker_contents};
-use crate::objects::secrets::in_place;
-use crate::pki::Leaf;
-use crate::pki::secret_names::CERTIFICATE;
-use crate::pki::state::PkiState;
-use crate::tokens::plan::{self as tokens, Renewal};
-use crate::tokens::{SHARED, Token};
+use crate::following;
+use crate::node_pool::observe::Observed;
 
 /// What to write, and what is in place if that is nothing.
 #[derive(Default)]
@@ -330,11 +330,11 @@ fn problem(pool: &NodePool, slot: &str, message: String) -> Problem {
 mod tests {
     use k8s_openapi::ByteString;
     use k8s_openapi::api::core::v1::Secret;
+    use seedbed_core::pki::state::FoundCa;
     use serde_json::Value;
 
     use super::*;
     use crate::minimal;
-    use crate::pki::state::FoundCa;
 
     fn versions(world: &Value) -> InputVersions {
         let secret = |(name, of): (&String, &Value)| {

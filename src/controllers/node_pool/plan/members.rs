@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::{Node, Secret};
+use seedbed_clients::workload::is_control_plane_node;
+use seedbed_core::domain::{NodeName, NodePool, Problem, ProblemReason, Workers, show};
+use seedbed_core::objects::release;
+use seedbed_core::tokens::SHARED;
 
 use super::{Facts, pool_of};
-use crate::controllers::node_pool::secrets::machine_of;
-use crate::domain::{NodeName, NodePool, Problem, ProblemReason, Workers, show};
-use crate::objects::release;
-use crate::tokens::SHARED;
-use crate::workload::is_control_plane_node;
+use crate::node_pool::secrets::machine_of;
 
 /// The pool's machines, by name.
 #[derive(Default)]

@@ -6,10 +6,10 @@
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
+use seedbed_core::objects::{names, release};
 
 use super::Facts;
 use super::members::Members;
-use crate::objects::{names, release};
 
 /// Machine configs that still have user data although a release is requested, without that data. While there is a Node, they do
 /// not say that the machine is released: somebody may have written that, or the machine has booted from its old disk again.

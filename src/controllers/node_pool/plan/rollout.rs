@@ -6,17 +6,17 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Node;
+use seedbed_clients::workload::{is_cordoned_by_us, is_node_ready};
+use seedbed_core::crd::RolloutStrategy;
+use seedbed_core::domain::{Cidr, NodeName, is_of_a_machine};
+use seedbed_core::machine::{Accounts, KnownRevisions};
+use seedbed_core::resolve::control_plane::endpoint::Endpoints;
+use seedbed_core::rollout::group::{GroupMachine, MachineGroup, NodeState, Role};
+use seedbed_core::rollout::{Closed, approved, workers};
 
 use super::answers::claimed_addresses;
 use super::{Facts, Members, WorkerConfigs, joined_for, revision_of};
-use crate::controllers::machines::MaxUnavailable;
-use crate::crd::RolloutStrategy;
-use crate::domain::{Cidr, NodeName, is_of_a_machine};
-use crate::machine::{Accounts, KnownRevisions};
-use crate::resolve::control_plane::endpoint::Endpoints;
-use crate::rollout::group::{GroupMachine, MachineGroup, NodeState, Role};
-use crate::rollout::{Closed, approved, workers};
-use crate::workload::{is_cordoned_by_us, is_node_ready};
+use crate::machines::MaxUnavailable;
 
 /// A pool whose machine configs are published, and its workers.
 pub struct Published<'a> {

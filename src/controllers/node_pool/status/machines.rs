@@ -1,13 +1,13 @@
 //! The status rows of a pool's machines. Pure.
 
 use jiff::Timestamp;
+use seedbed_core::bounds::Bound;
+use seedbed_core::crd::{NodePoolStatus, WorkerStatus};
+use seedbed_core::domain::{NodeName, NodePool, rfc3339, show, untrusted};
+use seedbed_core::objects::names;
 
-use crate::bounds::Bound;
-use crate::controllers::machines::status::{agent, drift, served_certificates};
-use crate::controllers::node_pool::progress::Live;
-use crate::crd::{NodePoolStatus, WorkerStatus};
-use crate::domain::{NodeName, NodePool, rfc3339, show, untrusted};
-use crate::objects::names;
+use crate::machines::status::{agent, drift, served_certificates};
+use crate::node_pool::progress::Live;
 
 /// What to do with a machine that is released.
 const RELEASED: &str =
@@ -165,14 +165,14 @@ mod tests {
     use std::collections::BTreeMap;
 
     use k8s_openapi::api::core::v1::Node;
+    use seedbed_clients::workload::NodeView;
+    use seedbed_core::crd::AgentStatus;
+    use seedbed_core::domain::{Problem, ProblemReason};
+    use seedbed_core::machine::{Account, Accounts, Deviation, Impact, KUBELET_CONFIG};
     use serde_json::json;
 
     use super::*;
-    use crate::controllers::node_pool::progress::tests::{at, waiting_for};
-    use crate::crd::AgentStatus;
-    use crate::domain::{Problem, ProblemReason};
-    use crate::machine::{Account, Accounts, Deviation, Impact, KUBELET_CONFIG};
-    use crate::workload::NodeView;
+    use crate::node_pool::progress::tests::{at, waiting_for};
 
     #[test]
     fn a_released_machine_is_waited_for_and_says_what_to_do() {

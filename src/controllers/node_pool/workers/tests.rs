@@ -3,13 +3,13 @@ use std::convert::Infallible;
 use jiff::Timestamp;
 use k8s_openapi::api::certificates::v1::CertificateSigningRequest;
 use kube::client::Body;
+use seedbed_clients::kube_ext::bounded::AnswerLimitLayer;
+use seedbed_clients::runtime::clock::Clock;
 use serde_json::{Value, json};
 use tower::Layer as _;
 
 use super::*;
-use crate::controllers::context::tests::alone;
-use crate::kube_ext::bounded::AnswerLimitLayer;
-use crate::runtime::clock::Clock;
+use crate::context::tests::alone;
 
 /// Number of Nodes with more than a megabyte of labels: one more than a pool may keep.
 const LARGE: usize = 16;

@@ -4,15 +4,15 @@ mod search;
 mod unseen;
 
 use k8s_openapi::api::core::v1::Node;
+use seedbed_clients::workload::{NodeView, Readiness};
+use seedbed_core::machine::LackingFile;
+use seedbed_core::objects::names;
+use seedbed_core::resolve::control_plane::{Inputs, resolve};
+use seedbed_core::rollout::{Running, Serving};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::machine::LackingFile;
 use crate::minimal;
-use crate::objects::names;
-use crate::resolve::control_plane::{Inputs, resolve};
-use crate::rollout::{Running, Serving};
-use crate::workload::{NodeView, Readiness};
 
 const OLD: &str = "00000000000000aa";
 const NEW: &str = "00000000000000bb";

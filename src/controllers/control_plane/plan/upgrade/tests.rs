@@ -3,16 +3,16 @@ mod etcd;
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::{Node, Secret};
+use seedbed_clients::workload::NodeView;
+use seedbed_core::conditions::Reason;
+use seedbed_core::domain::NodeName;
+use seedbed_core::machine::{Deviation, Impact, RestartProgress};
+use seedbed_core::resolve::control_plane::{Inputs, resolve};
+use seedbed_core::rollout::MachineAnswers;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::conditions::Reason;
-use crate::domain::NodeName;
-use crate::machine::{Deviation, Impact, RestartProgress};
 use crate::minimal;
-use crate::resolve::control_plane::{Inputs, resolve};
-use crate::rollout::MachineAnswers;
-use crate::workload::NodeView;
 
 const OLD: &str = "00000000000000aa";
 const NEW: &str = "00000000000000bb";

@@ -6,14 +6,14 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use jiff::Timestamp;
 use kube::client::Body;
+use seedbed_clients::runtime::clock::Clock;
+use seedbed_core::pki::fixture;
 use serde_json::json;
 
 use super::*;
-use crate::controllers::context::tests::alone;
-use crate::controllers::control_plane::memory::Memory;
+use crate::context::tests::alone;
+use crate::control_plane::memory::Memory;
 use crate::minimal;
-use crate::pki::fixture;
-use crate::runtime::clock::Clock;
 
 /// There are dozens. Read anew every second until each answer comes in time, they would make it busier still.
 #[tokio::test(start_paused = true)]

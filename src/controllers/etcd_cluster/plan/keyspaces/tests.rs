@@ -6,9 +6,10 @@ mod every_order;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedbed_core::domain::Permission;
+
 use self::etcd_access::AuthStore as Etcd;
 use super::*;
-use crate::domain::Permission;
 
 const UIDS: [&str; 3] = ["a-uid", "b-uid", "c-uid"];
 

@@ -1,17 +1,17 @@
+use seedbed_core::domain::ProblemReason;
+use seedbed_core::machine::BOOT_REVISION;
+use seedbed_core::pki::Ca;
+use seedbed_core::pki::issue::carry_out;
+use seedbed_core::pki::secret_names::PkiSecret;
+use seedbed_core::pki::state::merge;
+use seedbed_core::resolve::etcd_cluster::resolve;
+use seedbed_core::resolve::fields::ReferencedData;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::controllers::machine_secrets::plan::{Blocked, Write};
-use crate::controllers::machine_secrets::writer::Settings;
-use crate::domain::ProblemReason;
-use crate::machine::BOOT_REVISION;
+use crate::machine_secrets::plan::{Blocked, Write};
+use crate::machine_secrets::writer::Settings;
 use crate::minimal;
-use crate::pki::Ca;
-use crate::pki::issue::carry_out;
-use crate::pki::secret_names::PkiSecret;
-use crate::pki::state::merge;
-use crate::resolve::etcd_cluster::resolve;
-use crate::resolve::fields::ReferencedData;
 
 /// The object and its Secrets.
 struct World {

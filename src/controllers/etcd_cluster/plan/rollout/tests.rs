@@ -1,13 +1,15 @@
 use jiff::SignedDuration;
+use seedbed_core::machine::{
+    Account, Accounts, BOOT_REVISION, Deviation, Impact, LackingFile, Wanted,
+};
+use seedbed_core::membership::MemberView;
+use seedbed_core::resolve::etcd_cluster::resolve;
+use seedbed_core::resolve::fields::ReferencedData;
+use seedbed_core::rollout::{Act, Running, next};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::machine::{Account, Accounts, BOOT_REVISION, Deviation, Impact, LackingFile, Wanted};
-use crate::membership::MemberView;
 use crate::minimal;
-use crate::resolve::etcd_cluster::resolve;
-use crate::resolve::fields::ReferencedData;
-use crate::rollout::{Act, Running, next};
 
 const OLD: &str = "00000000000000aa";
 const NEW: &str = "00000000000000bb";

@@ -1,9 +1,10 @@
 //! Changes that others have made to etcd: a member that nobody recorded, a store that has gone back, a removal by hand.
 
+use seedbed_core::domain::Access;
+
 use super::super::Members;
 use super::super::keyspaces::{KeyspaceFacts, Referrer};
 use super::*;
-use crate::domain::Access;
 
 fn is_frozen(plan: &Plan) -> bool {
     matches!(plan.members, Members::Frozen(..))

@@ -1,7 +1,8 @@
 //! What the status says about members, health and held steps, and that it is not rewritten without news.
 
+use seedbed_core::membership::AlarmKind;
+
 use super::*;
-use crate::membership::AlarmKind;
 
 /// A healthy cluster causes no writes, not even by an operator that has just started.
 #[test]
@@ -92,7 +93,7 @@ fn an_etcd_that_has_reached_its_quota_is_not_called_healthy() {
     world.alarms.clear();
     world.round();
     let conditions = world.object().status.unwrap().conditions;
-    assert!(crate::conditions::is_true(&conditions, "Ready"));
+    assert!(seedbed_core::conditions::is_true(&conditions, "Ready"));
 }
 
 /// The member was removed, and no other one is corrupt. But every write fails until somebody disarms the alarm.
@@ -107,7 +108,7 @@ fn the_alarm_of_a_corrupt_member_outlives_it() {
     });
     world.rounds(3);
     let conditions = world.object().status.unwrap().conditions;
-    assert!(!crate::conditions::is_true(&conditions, "Ready"));
+    assert!(!seedbed_core::conditions::is_true(&conditions, "Ready"));
     let mut conditions = conditions.iter();
     let etcd = conditions.find(|c| c.type_ == "EtcdHealthy").unwrap();
     assert_eq!(etcd.reason, "DataCorrupt");

@@ -1,8 +1,9 @@
 //! Membership steps from their record to the ledger, and the pauses before, between and after them.
 
+use seedbed_core::membership::{Facts, Operation};
+
 use super::super::inputs::{operation, pending};
 use super::*;
-use crate::membership::{Facts, Operation};
 
 /// I5, I13: a step is recorded, made, verified by the list of members, and entered into the ledger.
 #[test]

@@ -3,17 +3,17 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
+use seedbed_core::crd::KeyAlgorithm;
+use seedbed_core::machine::MachineSpec;
+use seedbed_core::pki::KeyPair;
+use seedbed_core::pki::issue::{KeySettings, carry_out, issue_ca};
+use seedbed_core::pki::state::ca_data;
 use serde_json::json;
 
 use super::*;
-use crate::controllers::node_pool::certify::certified;
-use crate::controllers::node_pool::plan::machine;
-use crate::controllers::node_pool::plan::rollout::tests::with_facts;
-use crate::crd::KeyAlgorithm;
-use crate::machine::MachineSpec;
-use crate::pki::KeyPair;
-use crate::pki::issue::{KeySettings, carry_out, issue_ca};
-use crate::pki::state::ca_data;
+use crate::node_pool::certify::certified;
+use crate::node_pool::plan::machine;
+use crate::node_pool::plan::rollout::tests::with_facts;
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 

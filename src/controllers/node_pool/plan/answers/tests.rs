@@ -2,15 +2,15 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use rustix::time::{ClockId, clock_gettime};
+use seedbed_core::tokens::format::Live;
+use seedbed_core::tokens::request::fixture::of_kubelet;
+use seedbed_core::tokens::{PoolTokens, Token};
 use serde_json::json;
 
 use super::*;
-use crate::controllers::node_pool::observe::Observed;
-use crate::controllers::node_pool::plan::{Next, plan};
-use crate::controllers::node_pool::workload_view::WorkloadView;
-use crate::tokens::format::Live;
-use crate::tokens::request::fixture::of_kubelet;
-use crate::tokens::{PoolTokens, Token};
+use crate::node_pool::observe::Observed;
+use crate::node_pool::plan::{Next, plan};
+use crate::node_pool::workload_view::WorkloadView;
 
 /// How many of `count` addresses of a Node are used, for the table of bounds.
 pub fn addresses_counted(count: usize) -> usize {

@@ -1,11 +1,11 @@
 use std::sync::Arc;
 
+use seedbed_core::objects::names;
 use serde_json::json;
 
 use super::*;
-use crate::controllers::node_pool::observe::Observed;
-use crate::controllers::node_pool::workload_view::WorkloadView;
-use crate::objects::names;
+use crate::node_pool::observe::Observed;
+use crate::node_pool::workload_view::WorkloadView;
 
 /// A workload cluster with one Node, which has the label of this pool.
 fn with_node(name: &str, pool: &str) -> WorkloadView {

@@ -4,24 +4,22 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Node;
+use seedbed_core::crd;
+use seedbed_core::domain::NodePool;
+use seedbed_core::objects::secrets::with_desired;
+use seedbed_core::tokens::PoolTokens;
+use seedbed_core::tokens::format::Live;
+use seedbed_core::tokens::issue::issue;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::controllers::machines::Policy;
-use crate::controllers::node_pool::act::with_change;
-use crate::controllers::node_pool::observe::Observed;
-use crate::controllers::node_pool::plan::{
-    Next, Published, WorkerConfigs, plan, revision_of, rollout,
-};
-use crate::controllers::node_pool::secrets::{read_stored, token_id};
-use crate::controllers::node_pool::workload_view::WorkloadView;
-use crate::crd;
-use crate::domain::NodePool;
+use crate::machines::Policy;
 use crate::minimal;
-use crate::objects::secrets::with_desired;
-use crate::tokens::PoolTokens;
-use crate::tokens::format::Live;
-use crate::tokens::issue::issue;
+use crate::node_pool::act::with_change;
+use crate::node_pool::observe::Observed;
+use crate::node_pool::plan::{Next, Published, WorkerConfigs, plan, revision_of, rollout};
+use crate::node_pool::secrets::{read_stored, token_id};
+use crate::node_pool::workload_view::WorkloadView;
 
 /// Revision of a Node that has to be reimaged.
 const OLD: &str = "0123456789abcdef";

@@ -3,22 +3,22 @@ use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
+use seedbed_core::conditions::Reason;
+use seedbed_core::crd::NodePool;
+use seedbed_core::machine::{
+    Account, BOOT_REVISION, Deviation, Impact, KUBELET_CONFIG, LackingFile, RestartProgress,
+};
+use seedbed_core::objects::names;
+use seedbed_core::pki::state::SecretData;
+use seedbed_core::resolve::node_pool::{Inputs, resolve};
+use seedbed_core::rollout::workers::Worker;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::conditions::Reason;
-use crate::controllers::machines::agents::server;
-use crate::controllers::node_pool::observe::Observed;
-use crate::controllers::node_pool::workload_view::WorkloadView;
-use crate::crd::NodePool;
-use crate::machine::{
-    Account, BOOT_REVISION, Deviation, Impact, KUBELET_CONFIG, LackingFile, RestartProgress,
-};
+use crate::machines::agents::server;
 use crate::minimal;
-use crate::objects::names;
-use crate::pki::state::SecretData;
-use crate::resolve::node_pool::{Inputs, resolve};
-use crate::rollout::workers::Worker;
+use crate::node_pool::observe::Observed;
+use crate::node_pool::workload_view::WorkloadView;
 
 /// Calls `decide` with the facts about a pool of two workers that change in place. `kubelet` is its `spec.kubelet`.
 pub fn with_facts<T>(

@@ -1,14 +1,14 @@
 //! What an agent can change by restarts, and what only a boot brings.
 
 use k8s_openapi::api::core::v1::Node;
+use seedbed_clients::workload::NodeView;
+use seedbed_core::machine::{Account, Deviation, Impact, KUBELET_CONFIG, LackingFile};
+use seedbed_core::resolve::control_plane::{Inputs, resolve};
+use seedbed_core::rollout::{Drain, InPlace, MachineAnswers};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::machine::{Account, Deviation, Impact, KUBELET_CONFIG, LackingFile};
 use crate::minimal;
-use crate::resolve::control_plane::{Inputs, resolve};
-use crate::rollout::{Drain, InPlace, MachineAnswers};
-use crate::workload::NodeView;
 
 const MANIFEST: &str = "/etc/kubernetes/manifests/kube-apiserver.yaml";
 

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use jiff::SignedDuration;
+use seedbed_clients::workload::Readiness;
+use seedbed_core::machine::{Account, Deviation, Impact, LackingFile};
+use seedbed_core::rollout::{Attempt, MachineAnswers, Reloadable};
 use serde_json::json;
 
 use super::*;
-use crate::machine::{Account, Deviation, Impact, LackingFile};
 use crate::minimal;
-use crate::rollout::{Attempt, MachineAnswers, Reloadable};
-use crate::workload::Readiness;
 
 const NOW: Duration = Duration::from_secs(1000);
 

@@ -1,10 +1,11 @@
 //! `crates/core/tests/membership_search` makes the facts itself, which is a thousand times faster. This test compares them with the real
 //! ones.
 
+use seedbed_core::crd::{RolloutStatus, RolloutStrategy};
+use seedbed_core::machine::{Account, Deviation, Impact, RestartProgress};
+use seedbed_core::rollout::MachineAnswers;
+
 use super::*;
-use crate::crd::{RolloutStatus, RolloutStrategy};
-use crate::machine::{Account, Deviation, Impact, RestartProgress};
-use crate::rollout::MachineAnswers;
 
 #[path = "../../../../../../tests/support/rollout_facts.rs"]
 mod double;

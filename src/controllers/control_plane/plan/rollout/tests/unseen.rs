@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use jiff::SignedDuration;
+use seedbed_core::crd::RolloutPhase;
+use seedbed_core::machine::{Account, Deviation, Impact};
+use seedbed_core::rollout::{MachineAnswers, next};
 
 use super::*;
-use crate::crd::RolloutPhase;
-use crate::machine::{Account, Deviation, Impact};
-use crate::rollout::{MachineAnswers, next};
 
 fn first(world: &World) -> Serving {
     world.facts().machines.remove(0)

@@ -1,0 +1,473 @@
+//! The text of a manifest for servers, from what they have said. Pure.
+
+use std::error::Error;
+use std::fmt::Write;
+use std::net::{IpAddr, Ipv4Addr};
+
+use ipnet::IpNet;
+use seedbed_core::builtin::{self, POLICY_MODULE};
+use seedbed_core::crd::BuiltinName;
+use seedbed_core::domain::{KubeVersion, show};
+use seedbed_core::machine::programs::Program;
+use seedbed_core::objects::names::ANNOTATION_PROTECTED;
+use seedbed_core::resolve::fields::newest_release;
+use serde_json::json;
+
+use super::plugin::Plugin;
+use super::routes::{self, File, Mirror};
+use super::server::Server;
+use crate::deliver::firewall::{Rules, is_public};
+use crate::deliver::{READ_ONLY_USR, grouped};
+
+#[cfg(test)]
+mod tests;
+
+/// Ranges of pods and of services. The first pair that no machine has a network or a route in is taken.
+const RANGES: [[&str; 2]; 4] = [
+    ["10.244.0.0/16", "10.96.0.0/12"],
+    ["172.28.0.0/16", "172.29.0.0/16"],
+    ["100.64.0.0/16", "100.65.0.0/16"],
+    ["fd00:10:244::/56", "fd00:10:96::/112"],
+];
+
+pub(super) struct Cluster<'a> {
+    pub name: &'a str,
+    pub namespace: &'a str,
+    pub version: KubeVersion,
+    pub virtual_ip: Option<IpAddr>,
+    pub endpoint: Option<&'a str>,
+    /// Who can decrypt backups.
+    pub recipients: &'a [String],
+    pub control_plane: &'a [Server<'a>],
+    pub workers: &'a [Server<'a>],
+    /// The one that the machines' addresses have to be in.
+    pub network: Option<IpNet>,
+    pub plugin: &'a Plugin,
+    pub without: &'a [BuiltinName],
+    pub proxy: Option<&'a str>,
+    pub mirrors: &'a [Mirror],
+}
+
+/// A server with what was chosen for it.
+struct Machine<'a> {
+    server: &'a Server<'a>,
+    name: String,
+    address: IpNet,
+}
+
+impl Machine<'_> {
+    fn external_address(&self) -> Option<IpAddr> {
+        self.server.external_address(self.address.addr())
+    }
+}
+
+/// The manifest, or why a server cannot be in it. `note` gets what the user should know about one.
+pub(super) fn manifest(
+    cluster: &Cluster<'_>,
+    mut note: impl FnMut(&str, &str),
+) -> Result<String, Box<dyn Error>> {
+    let machines = cluster.machines(&mut note)?;
+    let (serving, workers) = machines.split_at(cluster.control_plane.len());
+    let [pods, services] = cluster.ranges(
+        machines.first().ok_or("give a host")?.address.addr(),
+        &mut note,
+    )?;
+    cluster.exposure(&machines, [pods, services], &mut note);
+    let files = cluster.files(&machines, [pods, services], &mut note)?;
+    let (name, namespace) = (scalar(cluster.name), scalar(cluster.namespace));
+    let head = |kind: &str, name: &str| {
+        format!(
+            "apiVersion: seedbed.dev/v1alpha1\nkind: {kind}\nmetadata:\n  name: {name}\n  namespace: {namespace}\n  annotations:\n    \
+             {ANNOTATION_PROTECTED}: \"true\"\nspec:\n"
+        )
+    };
+    let mut text = format!(
+        "{}  version: {}\n",
+        head("ControlPlane", &name),
+        cluster.version
+    );
+    text += &cluster.endpoint(serving, &mut note);
+    let count = serving.len().min(7);
+    writeln!(text, "  replicas: {}", count + count % 2 - 1)?;
+    cluster.list(&mut text, serving, true);
+    writeln!(
+        text,
+        "  # These cannot change later. They must not overlap any network that pods have to reach.\n  \
+         network:\n    podCIDRs: [{}]\n    serviceCIDRs: [{}]",
+        scalar(pods),
+        scalar(services)
+    )?;
+    // By default, CoreDNS would go down with a tainted machine, and the pods of an only machine would have nowhere to go.
+    let drain = if machines.len() == 1 {
+        "    drain: Never\n"
+    } else {
+        "    drain: Minor\n"
+    };
+    let [source, config] = KUBELET;
+    settings(&mut text, serving, [source, config, drain], &files);
+    text.push_str("  encryption:\n    enabled: true\n");
+    text.push_str("  # Hourly, encrypted, on these machines. To keep one elsewhere: seedbed backup now --output DIR\n  backup:\n    machines: {}\n    recipients:\n");
+    for recipient in cluster.recipients {
+        writeln!(text, "    - {}", scalar(recipient))?;
+    }
+    let addon = cluster
+        .plugin
+        .addon(&scalar(&format!("{}-network", cluster.name)), &namespace)?;
+    let entries = addon.entry + &cluster.optional_addons(&mut note);
+    if !entries.is_empty() {
+        write!(text, "  addons:\n{entries}")?;
+    }
+    if workers.is_empty() {
+        text.push_str(
+            "  # There are no workers, so these machines take pods and the traffic of load balancers.\n  taints: []\n  \
+             excludeFromLoadBalancers: false\n",
+        );
+    } else {
+        let pool = head("NodePool", &scalar(&format!("{}-workers", cluster.name)));
+        writeln!(text, "---\n{pool}  controlPlaneRef:\n    name: {name}")?;
+        cluster.list(&mut text, workers, false);
+        settings(&mut text, workers, [""; 3], &files);
+    }
+    if !matches!(cluster.plugin, Plugin::Flannel) {
+        note(
+            cluster.name,
+            &format!("its network plugin has to give pods addresses in {pods}"),
+        );
+    }
+    Ok(text + &addon.document)
+}
+
+/// Lines of the ControlPlane's `kubelet`, and of its `config`. Pools inherit both.
+const KUBELET: [&str; 2] = [
+    "    source:\n      url: {}\n",
+    "      serverTLSBootstrap: true\n",
+];
+
+/// Seedbed's forwarders notice within a second that an API server stops, and so does kube-proxy. The old pod then ends before the
+/// kubelet first tries to start the new one, after 10 to 15 s. With the default of 15 s, that takes a second try.
+const SHUTDOWN_DELAY: &str = "  apiServer:
+    extraArgs:
+    # Makes rollouts faster. Remove it before you put a load balancer in front of the servers.
+    - {name: shutdown-delay-duration, value: 5s}
+";
+
+impl<'a> Cluster<'a> {
+    fn servers(&self) -> impl Iterator<Item = &'a Server<'a>> + Clone {
+        self.control_plane.iter().chain(self.workers)
+    }
+
+    fn others(&self, server: &Server<'_>) -> Vec<&'a Server<'a>> {
+        let is_other = |other: &&Server<'_>| !std::ptr::addr_eq(*other, server);
+        self.servers().filter(is_other).collect()
+    }
+
+    /// A machine has its hostname as its name, if that can be one, and no other machine has it.
+    fn machines(&self, note: &mut impl FnMut(&str, &str)) -> Result<Vec<Machine<'a>>, String> {
+        let serving = (1..)
+            .zip(self.control_plane)
+            .map(|(number, server)| (format!("cp-{number}"), server));
+        let workers = (1..)
+            .zip(self.workers)
+            .map(|(number, server)| (format!("worker-{number}"), server));
+        let mut machines = Vec::<Machine<'_>>::new();
+        for (place, server) in serving.chain(workers) {
+            let Server { destination, facts } = server;
+            if facts.is("read-only-usr") && !facts.is("kubelet") {
+                return Err(format!("{destination}: {READ_ONLY_USR}"));
+            }
+            let others = self.others(server);
+            let beside = self
+                .virtual_ip
+                .or(machines.first().map(|first| first.address.addr()));
+            let addresses = server.addresses(&others, self.network, beside);
+            let Some((&address, rest)) = addresses.split_first() else {
+                return Err(server.lacks_address());
+            };
+            if let Some(advice) = self.other_network(server, address.addr(), rest) {
+                note(destination, &advice);
+            }
+            let own = server.name().filter(|name| {
+                others
+                    .iter()
+                    .all(|other| other.name().as_ref() != Some(name))
+            });
+            let name = own
+                .clone()
+                .unwrap_or_else(|| format!("{}-{place}", self.name));
+            if own.is_none() {
+                let hostname = show(facts.one("hostname").unwrap_or_default());
+                note(
+                    destination,
+                    &format!(
+                        "is going to be renamed {name}, because {hostname} cannot be the name of its Node"
+                    ),
+                );
+            }
+            server.remarks().for_each(|text| note(destination, &text));
+            machines.push(Machine {
+                server,
+                name,
+                address,
+            });
+        }
+        Ok(machines)
+    }
+
+    /// How a server gets one of its `other` addresses in place of the `chosen` one. Only names a network in which every server has
+    /// an address, and no public one in place of a private one.
+    fn other_network(
+        &self,
+        server: &Server<'_>,
+        chosen: IpAddr,
+        other: &[IpNet],
+    ) -> Option<String> {
+        let suits_all = |network: &IpNet| {
+            let suits = |one: &Server<'_>| {
+                let others = self.others(one);
+                !one.addresses(&others, Some(*network), None).is_empty()
+            };
+            !network.contains(&chosen) && self.servers().all(suits)
+        };
+        let is_option = |it: &&IpNet| {
+            self.virtual_ip.is_none()
+                && it.addr().is_ipv6() == chosen.is_ipv6()
+                && (is_public(chosen) || !is_public(it.addr()))
+        };
+        other.iter().filter(is_option).find_map(|other| {
+            let own = server.network_of(*other);
+            let lengths = (1..=own.prefix_len() / 8).rev().map(|bytes| 8 * bytes);
+            let wider = lengths.filter_map(|length| IpNet::new(own.addr(), length).ok());
+            let mut networks = [own].into_iter().chain(wider).map(|it| it.trunc());
+            let network = networks.find(suits_all)?;
+            Some(format!(
+                "gets the address {chosen}; for {} instead, add --network {network}",
+                other.addr()
+            ))
+        })
+    }
+
+    /// Says what the internet reaches on machines without a firewall, and how to close that.
+    fn exposure(
+        &self,
+        machines: &[Machine<'_>],
+        ranges: [&str; 2],
+        note: &mut impl FnMut(&str, &str),
+    ) {
+        let rules = |place| Rules {
+            machines: machines.iter().map(|it| it.address.addr()).collect(),
+            ranges: ranges.map(str::to_owned).into(),
+            api_port: (place < self.control_plane.len()).then_some(6443),
+        };
+        let warnings = machines.iter().enumerate().filter_map(|(place, it)| {
+            let text = rules(place).exposure(it.server.facts, it.address.addr())?;
+            Some((it.server.destination, format!("warning: {text}")))
+        });
+        for (servers, text) in grouped(warnings) {
+            text.lines().for_each(|line| note(&servers, line));
+        }
+    }
+
+    fn ranges(
+        &self,
+        first: IpAddr,
+        note: &mut impl FnMut(&str, &str),
+    ) -> Result<[&'static str; 2], String> {
+        let is_free = |text: &&str, with_routes: bool| {
+            let routes = self.servers().flat_map(Server::routes);
+            let routes = routes.filter(|_| with_routes);
+            let mut taken = self.servers().flat_map(Server::networks).chain(routes);
+            let fits = |range: IpNet| {
+                range.addr().is_ipv6() == first.is_ipv6()
+                    && !taken.any(|own| own.contains(&range) || range.contains(&own))
+            };
+            text.parse().is_ok_and(fits)
+        };
+        let free = |with_routes| {
+            RANGES
+                .into_iter()
+                .find(|pair| pair.iter().all(|range| is_free(range, with_routes)))
+        };
+        let tried = RANGES.as_flattened().join(", ");
+        let despite_routes = || {
+            free(false).inspect(|[pods, services]| {
+                let text = format!("warning: its servers have routes into {pods} or {services}; if pods need those, change the ranges");
+                note(self.name, &text);
+            })
+        };
+        free(true).or_else(despite_routes).ok_or_else(|| {
+            format!("the machines have networks in each of {tried}; write the manifest by hand")
+        })
+    }
+
+    /// The lines of `spec.endpoint`.
+    fn endpoint(&self, serving: &[Machine<'_>], note: &mut impl FnMut(&str, &str)) -> String {
+        let shared = self.virtual_ip.map(|address| scalar(&address.to_string()));
+        let virtual_ip = match (&shared, self.endpoint) {
+            (None, None)
+                if let [first, rest @ ..] = serving
+                    && (!rest.is_empty() || first.external_address().is_some()) =>
+            {
+                if let Some(second) = rest.first() {
+                    let advice = format!(
+                        "kubectl reaches it at {}. While that is down, use --context {}-{}; or set endpoint.host to a DNS name for all servers",
+                        first.name, self.name, second.name
+                    );
+                    let spare = format!(
+                        "{} is a spare, because etcd needs three servers to outlive one",
+                        second.name
+                    );
+                    note(self.name, if serving.len() > 2 { &advice } else { &spare });
+                }
+                let host = first.external_address().unwrap_or(first.address.addr());
+                format!("host: {}\n    nodeLocal: {{}}", scalar(&host.to_string()))
+            }
+            (None, None) => return String::new(),
+            (None, Some(host)) => return format!("  endpoint:\n    host: {}\n", scalar(host)),
+            (Some(address), None) => format!("host: {address}\n    virtualIP: {{}}"),
+            (Some(address), Some(host)) => format!(
+                "host: {}\n    virtualIP:\n      address: {address}",
+                scalar(host)
+            ),
+        };
+        format!("  endpoint:\n    {virtual_ip}\n{SHUTDOWN_DELAY}")
+    }
+
+    /// The lines of `spec.addons` after the network plugin.
+    fn optional_addons(&self, note: &mut impl FnMut(&str, &str)) -> String {
+        let policies = BuiltinName::NetworkPolicies;
+        // Other plugins enforce policies themselves.
+        let mut has_policies =
+            matches!(self.plugin, Plugin::Flannel) && !self.without.contains(&policies);
+        let lacking = self.servers().filter(|it| it.facts.is("missing-nft-queue"));
+        let lacking = Vec::from_iter(lacking.map(|it| it.destination)).join(", ");
+        if has_policies && !lacking.is_empty() {
+            has_policies = false;
+            let text = format!(
+                "warning: NetworkPolicies will have no effect: addon {policies} is left out, because the kernel of {lacking} lacks \
+                 {POLICY_MODULE}; install the kernel's extra modules and run init again"
+            );
+            note(self.name, &text);
+        }
+        let metrics = Some(BuiltinName::MetricsServer).filter(|it| !self.without.contains(it));
+        let names = has_policies.then_some(policies).into_iter().chain(metrics);
+        names
+            .map(|name| ["  - ", &builtin::entry(name), "\n"].concat())
+            .collect()
+    }
+
+    /// Those of the proxy and the mirrors.
+    fn files(
+        &self,
+        machines: &[Machine<'_>],
+        ranges: [&str; 2],
+        note: &mut impl FnMut(&str, &str),
+    ) -> Result<Vec<File>, String> {
+        let mut exempt: Vec<String> = machines
+            .iter()
+            .map(|it| it.server.network_of(it.address).to_string())
+            .collect();
+        exempt.extend(self.virtual_ip.map(|address| address.to_string()));
+        exempt.extend(self.endpoint.into_iter().chain(ranges).map(str::to_owned));
+        for server in self.servers() {
+            exempt.extend(routes::of_server(server, self.proxy, self.mirrors, note));
+        }
+        exempt.sort();
+        exempt.dedup();
+        let proxy = self
+            .proxy
+            .map(|url| routes::proxy(url, &exempt))
+            .transpose()?;
+        Ok(proxy
+            .into_iter()
+            .chain(routes::mirrors(self.mirrors))
+            .collect())
+    }
+
+    /// Writes `spec.machines`.
+    fn list(&self, text: &mut String, machines: &[Machine<'_>], serves: bool) {
+        text.push_str("  machines:\n");
+        for machine in machines {
+            let (server, address) = (machine.server, scalar(&machine.address.addr().to_string()));
+            let _ = writeln!(
+                text,
+                "  - name: {}\n    address: {address}",
+                scalar(&machine.name)
+            );
+            if let Some(external) = machine.external_address().filter(|_| serves) {
+                let _ = writeln!(
+                    text,
+                    "    externalAddress: {}",
+                    scalar(&external.to_string())
+                );
+            }
+            let _ = writeln!(
+                text,
+                "    ssh: {{destination: {}}}",
+                scalar(server.destination)
+            );
+            // Workers, and machines with a virtual IP, get it without being told.
+            if serves && self.virtual_ip.is_none() && server.networks().nth(1).is_some() {
+                let _ = writeln!(
+                    text,
+                    "    kubeletExtraArgs: [{{name: node-ip, value: {address}}}]"
+                );
+            }
+            for (field, value) in server.detected(serves) {
+                let _ = writeln!(text, "    {field}: {value}");
+            }
+        }
+    }
+}
+
+/// Writes what a ControlPlane and a NodePool have alike. `kubelet`, its `config` and `rollout` have further lines of those fields.
+fn settings(
+    text: &mut String,
+    machines: &[Machine<'_>],
+    [kubelet, config, rollout]: [&str; 3],
+    files: &[File],
+) {
+    let any = |fact| machines.iter().any(|machine| machine.server.facts.is(fact));
+    let mut config = config.to_owned();
+    config.extend(any("cgroup-v1").then_some("      failCgroupV1: false\n"));
+    config.extend(any("swap").then_some("      failSwapOn: false\n"));
+    let head = if config.is_empty() {
+        ""
+    } else {
+        "    config:\n"
+    };
+    if !(kubelet.is_empty() && config.is_empty()) {
+        let _ = write!(text, "  kubelet:\n{kubelet}{head}{config}");
+    }
+    text.push_str("  agent:\n    enabled: true\n  rollout:\n    strategy: InPlace\n    onDrainTimeout: Wait\n");
+    text.push_str(rollout);
+    text.push_str("  machineConfig:\n    format: Script\n    installation:\n");
+    for program in Program::ALL {
+        let _ = writeln!(
+            text,
+            "      {}: {{version: {}}}",
+            program.field(),
+            newest_release(program)
+        );
+    }
+    text.extend((!files.is_empty()).then_some("    files:\n"));
+    for (path, content) in files {
+        let _ = writeln!(
+            text,
+            "    - path: {}\n      permissions: \"0600\"\n      content: |",
+            json!(path)
+        );
+        text.extend(content.lines().flat_map(|line| ["        ", line, "\n"]));
+    }
+}
+
+/// Any text as a YAML scalar that may stand in brackets, too. Names and IPv4 addresses go without quotes.
+fn scalar(text: &str) -> String {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./@".contains(&byte);
+    let is_word =
+        text.starts_with(|c: char| c.is_ascii_alphanumeric()) && text.bytes().all(is_plain);
+    let plain = seedbed_core::yaml::to_yaml(&text).is_ok_and(|written| written.trim_end() == text);
+    match is_word && plain || text.parse::<Ipv4Addr>().is_ok() {
+        true => text.to_owned(),
+        false => json!(text).to_string(),
+    }
+}

@@ -1,0 +1,129 @@
+use seedbed_core::machine_config::script::Download;
+
+use super::*;
+
+fn host(number: u8) -> Host {
+    Host {
+        name: format!("m-{number}"),
+        destination: String::new(),
+        address: Some([10, 0, 0, number].into()),
+        hostname: None,
+    }
+}
+
+/// A server that runs, a blank one, and a blank worker.
+fn with_probe<T>(needs: &Needs, facts: &[&str], work: impl FnOnce(&Probe<'_>) -> T) -> T {
+    let (hosts, facts) = ([1, 2, 3].map(host), Facts::parse(facts.iter().copied()));
+    let network = Network {
+        servers: hosts[..2].to_vec(),
+        workers: hosts[2..].to_vec(),
+        api_ports: hosts[..2]
+            .iter()
+            .map(|host| (host.name.clone(), 6443))
+            .collect(),
+        ranges: vec!["10.244.0.0/16".to_owned()],
+        images: vec!["busybox".to_owned()],
+        has_etcd: true,
+        uses_vxlan: true,
+        ..Network::default()
+    };
+    let peers = hosts.iter().map(|host| Peer {
+        host,
+        new: (host.name != "m-1").then_some((needs, &facts)),
+    });
+    work(&Probe {
+        network: &network,
+        peers: peers.collect(),
+    })
+}
+
+fn findings(said: [&[&str]; 3]) -> Vec<String> {
+    let found = said.map(|lines| Facts::parse(lines.iter().copied()));
+    let findings = with_probe(&Needs::default(), &[], |probe| probe.judge(&found));
+    findings
+        .iter()
+        .map(|finding| format!("{}: {finding}", finding.machine))
+        .collect()
+}
+
+#[test]
+fn a_refusal_only_counts_where_something_listens() {
+    let said = findings([
+        &[
+            "@refused 10.0.0.2 2379",
+            "@refused 10.0.0.2 2380",
+            "@sent yes",
+        ],
+        &[
+            "@listens 2380",
+            "@listens 8472",
+            "@refused 10.0.0.1 2380",
+            "@heard m-1",
+            "@listened yes",
+        ],
+        &["@sent yes"],
+    ]);
+    assert_eq!(said.len(), 1, "{said:?}");
+    assert!(
+        said[0].starts_with("m-2: [network] m-1, m-3 cannot reach it at port 2380, 8472/udp;"),
+        "{said:?}"
+    );
+}
+
+#[test]
+fn a_listener_that_has_ended_or_a_sender_that_was_lost_proves_nothing() {
+    let tried = ["@refused 10.0.0.2 2380", "@sent yes"];
+    let listens = ["@listens 2380", "@listens 8472"];
+    assert_eq!(findings([&tried, &listens, &tried]), [""; 0]);
+    assert_eq!(
+        findings([&[], &["@listens 8472", "@listened yes"], &[]]),
+        [""; 0]
+    );
+}
+
+#[test]
+fn a_firewall_that_only_has_the_ports_open_gets_the_ranges() {
+    assert_eq!(
+        findings([&["@firewall ufw"], &[], &["@firewall firewalld"]]),
+        [""; 0]
+    );
+    let said = findings([&[], &[], &["@firewall firewalld", "@closed 10.244.0.0/16"]]);
+    assert!(
+        said[0].contains("for from in 10.0.0.1 10.0.0.2 10.0.0.3 10.244.0.0/16; do firewall-cmd")
+            && !said[0].contains("6443"),
+        "{said:?}"
+    );
+}
+
+#[test]
+fn only_what_a_machine_lacks_is_tried_and_at_its_mirror() {
+    let download = |program: &str| Download {
+        program: program.to_owned(),
+        url: format!("https://a/{program}.{{architecture}}"),
+        sha256: BTreeMap::new(),
+    };
+    let needs = Needs {
+        configures_containerd: true,
+        downloads: vec![download("runc"), download("kubelet")],
+        images: [
+            "registry.k8s.io/pause:3",
+            "quay.io/a/b:1",
+            "seedbed.invalid/seedbed:1",
+        ]
+        .map(str::to_owned)
+        .into(),
+        mirrors: [("registry.k8s.io".to_owned(), "https://m/".to_owned())].into(),
+        ..Needs::default()
+    };
+    let tasks = with_probe(
+        &needs,
+        &["@program runc", "@image quay.io/a/b:1"],
+        |probe| probe.tasks(&probe.peers[2]),
+    );
+    let expected = "tcp 10.0.0.1 6443\ntcp 10.0.0.2 6443\nudp 10.0.0.2 8472 m-3\nrange 10.244.0.0/16\ndownload https://a/kubelet.amd64\n\
+                    registry docker.io https://registry-1.docker.io library/busybox/manifests/latest \n\
+                    registry registry.k8s.io https://registry.k8s.io pause/manifests/3 https://m\n";
+    assert_eq!(tasks, expected);
+    let pinned = manifest_of("localhost:5000/a/b:1@sha256:ff");
+    assert_eq!(pinned, ("localhost:5000", "a/b/manifests/sha256:ff".into()));
+}

@@ -1,0 +1,217 @@
+//! Gives a machine that was set up what it has lost since. This needs neither the API nor its agent.
+
+use std::fmt;
+
+use futures::{StreamExt, stream};
+use seedbed_core::domain::{KubeVersion, untrusted};
+
+use super::checks::{Stage, stage};
+use super::facts::{self, Facts};
+use super::{
+    AT_ONCE, DeliverError, Host, Program, REPOSITORY, RUN_INPUT, Session, Ssh, SshError, Target,
+    bring_image,
+};
+
+const SCRIPT: &str = include_str!("repair.sh");
+/// In the order in which they depend on each other.
+const UNITS: [&str; 3] = ["containerd", "seedbed-virtual-ip", "kubelet"];
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Repair {
+    /// Holds the names of the programs, for people.
+    Install(String),
+    Start(&'static str),
+    Restart(&'static str),
+    RestartAgent,
+    PinNodeName,
+}
+
+impl fmt::Display for Repair {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Install(programs) => write!(f, "installing what is missing: {programs}"),
+            Self::Start(unit) => write!(f, "starting {unit}, which is stopped"),
+            Self::Restart(unit) => write!(f, "restarting {unit}, which hangs"),
+            Self::RestartAgent => f.write_str("restarting the agent, which hangs"),
+            Self::PinNodeName => {
+                f.write_str("giving the kubelet its Node's name, because the hostname has changed")
+            }
+        }
+    }
+}
+
+/// A machine of this cluster on which nothing else is at work.
+pub(crate) struct Examined<'a> {
+    target: &'a Target,
+    pub session: Session,
+    facts: Facts,
+    symptoms: Facts,
+}
+
+/// Looks at the machines that SSH reaches. The others may be healthy, so that is no error.
+pub(crate) async fn examine<'a>(ssh: &Ssh, targets: &'a [Target]) -> Vec<Examined<'a>> {
+    ssh.connect_all(targets.iter().map(|target| &target.host))
+        .await;
+    let one = async |target: &'a Target| {
+        let (host, needs) = (&target.host, &target.needs);
+        let session = ssh.connected(&host.destination)?;
+        let runtime = match needs.configures_containerd {
+            true => "containerd containerd-shim-runc-v2 ctr runc",
+            false => "",
+        };
+        let look = ["look", runtime];
+        let asked = futures::try_join!(
+            facts::ask(&session, needs),
+            facts::gather(&session, SCRIPT, &look)
+        );
+        let (facts, symptoms) = asked
+            .inspect_err(|error| {
+                ssh.context
+                    .say(&host.name, &format!("warning: cannot check it: {error}"))
+            })
+            .ok()?;
+        let is_it = symptoms.one("machine").is_none_or(|name| name == host.name);
+        (is_it && stage(target, &facts) == Stage::Done && !symptoms.is("busy")).then_some(
+            Examined {
+                target,
+                session,
+                facts,
+                symptoms,
+            },
+        )
+    };
+    let all: Vec<_> = stream::iter(targets)
+        .map(one)
+        .buffered(AT_ONCE)
+        .collect()
+        .await;
+    all.into_iter().flatten().collect()
+}
+
+/// What a machine needs, in order. Only one that Seedbed `installs` programs on is known to need all of them.
+fn repairs(symptoms: &Facts, installs: bool) -> Vec<Repair> {
+    let mut repairs = Vec::new();
+    let missing: Vec<&str> = symptoms.all("missing").collect();
+    if installs && !missing.is_empty() {
+        repairs.push(Repair::Install(untrusted(&missing.join(", "), 300)));
+    }
+    for unit in UNITS {
+        repairs.extend(symptoms.has("stopped", unit).then_some(Repair::Start(unit)));
+        repairs.extend(symptoms.has("hung", unit).then_some(Repair::Restart(unit)));
+    }
+    // Without an agent, nothing tells a new hostname from a wrong `ssh.destination`.
+    let names = symptoms.one("machine").zip(symptoms.one("node-name"));
+    if names.is_some_and(|(machine, node)| !machine.eq_ignore_ascii_case(node)) {
+        repairs.push(Repair::PinNodeName);
+    }
+    repairs.extend(
+        symptoms
+            .has("hung", "agent")
+            .then_some(Repair::RestartAgent),
+    );
+    repairs
+}
+
+impl Examined<'_> {
+    pub(crate) fn host(&self) -> &Host {
+        &self.target.host
+    }
+
+    pub(crate) fn repairs(&self) -> Vec<Repair> {
+        repairs(&self.symptoms, self.target.needs.installs)
+    }
+
+    pub(crate) fn lacks_kubelet(&self) -> bool {
+        self.target.needs.installs && self.symptoms.has("missing", "kubelet")
+    }
+
+    /// That of its API server, if it has one.
+    pub(crate) fn release(&self) -> Option<KubeVersion> {
+        KubeVersion::reported(self.symptoms.one("release")?)
+    }
+
+    /// Makes its repairs. `installation` is the script for its programs.
+    pub(crate) async fn repair(&mut self, installation: &str) -> Result<(), SshError> {
+        let (name, repairs) = (&self.target.host.name, self.repairs());
+        for repair in &repairs {
+            self.session.context.say(name, &repair.to_string());
+            match repair {
+                Repair::Install(_) => {
+                    self.session
+                        .run(RUN_INPUT, &[], installation.as_bytes())
+                        .await
+                }
+                Repair::Start(unit) => self.session.run(SCRIPT, &["start", unit], &[]).await,
+                Repair::Restart(unit) => self.session.run(SCRIPT, &["kill", unit], &[]).await,
+                Repair::RestartAgent => self.session.run(SCRIPT, &["kill-agent"], &[]).await,
+                Repair::PinNodeName => self.session.run(SCRIPT, &["pin-name", name], &[]).await,
+            }?;
+        }
+        if !repairs.is_empty() {
+            // containerd may not have listed its images.
+            self.facts = facts::ask(&self.session, &self.target.needs).await?;
+        }
+        Ok(())
+    }
+
+    /// The image of its agent, if the machine has lost that and no registry has it.
+    pub(crate) fn lost_image(&self) -> Option<&str> {
+        let image = self.symptoms.one("agent-image")?;
+        (image.starts_with(REPOSITORY) && self.facts.is("image") && !self.facts.has("image", image))
+            .then_some(image)
+    }
+
+    /// Imports the image of `program`. That stands in for a `lost` image of an older build, until the agent has updated itself.
+    pub(crate) async fn replace_image(
+        &self,
+        ssh: &Ssh,
+        lost: &str,
+        program: &Program,
+    ) -> Result<(), DeliverError> {
+        bring_image(ssh, std::slice::from_ref(self.host()), program).await?;
+        let used = self
+            .session
+            .run(SCRIPT, &["use-image", &program.image, lost], &[])
+            .await;
+        used.map(drop)
+            .map_err(|error| DeliverError::Failed(format!("{}: {error}", self.host().name)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(symptoms: &str, installs: bool) -> Vec<Repair> {
+        repairs(&Facts::parse(symptoms.split(", ")), installs)
+    }
+
+    #[test]
+    fn repairs_come_in_the_order_of_their_dependencies() {
+        assert_eq!(
+            of(
+                "@hung agent, @stopped kubelet, @hung containerd, @missing runc",
+                true
+            ),
+            [
+                Repair::Install("runc".to_owned()),
+                Repair::Restart("containerd"),
+                Repair::Start("kubelet"),
+                Repair::RestartAgent
+            ]
+        );
+    }
+
+    #[test]
+    fn what_is_not_ours_is_left_alone() {
+        assert_eq!(
+            of("@missing runc, @stopped sshd, @node-name other", false),
+            []
+        );
+        assert_eq!(of("@machine cp-1, @node-name CP-1", true), []);
+        assert_eq!(
+            of("@machine cp-1, @node-name other", true),
+            [Repair::PinNodeName]
+        );
+    }
+}

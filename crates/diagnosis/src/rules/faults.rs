@@ -1,0 +1,354 @@
+//! One finding for each broken machine. Its failing pods and what it says over SSH become the evidence.
+
+use kube::ResourceExt;
+use seedbed_core::builtin;
+use seedbed_core::crd::FailingPod;
+use seedbed_core::domain::NodeName;
+use seedbed_core::objects::ledger::is_restored;
+
+use super::addons;
+use super::facts::Facts;
+use super::finding::{Cause, Finding};
+use super::machine::{Machine, State};
+use super::shell::{Shell, is_script};
+use crate::probes::Symptom;
+use crate::probes::{Port, Probes, Service};
+use crate::{Phase, joined, span};
+
+const ETCD_LOG: &str = r#""sudo sh -c 'tail -n 40 /var/log/pods/*/etcd/*.log'""#;
+const API_SERVER_LOG: &str = r#""sudo sh -c 'tail -n 40 /var/log/pods/*/kube-apiserver/*.log'""#;
+const KUBELET_LOG: &str = "sudo journalctl -u kubelet -n 30";
+
+pub(super) fn of_machines(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Vec<Finding> {
+    let reported = facts
+        .view
+        .status()
+        .into_iter()
+        .flat_map(|it| &it.failing_pods);
+    let reported = reported.filter(|pod| {
+        facts
+            .probes
+            .pods
+            .iter()
+            .all(|(seen, _)| seen.name != pod.name)
+    });
+    let seen = facts.probes.pods.iter().map(|(pod, log)| (pod, &log[..]));
+    let mut loose = of_symptoms(&facts.probes.symptoms);
+    for (pod, log) in seen.chain(reported.map(|pod| (pod, &[][..]))) {
+        let finding = of_pod(pod, log, &facts.shell);
+        loose.push(addons::attribute(facts, &pod.namespace, &pod.name, finding));
+    }
+    if facts.expects_restarts() {
+        loose.retain(|it| !matches!(it.cause, Cause::PodFailing | Cause::AddonUnready));
+    }
+    let mut found = Vec::new();
+    for machine in machines {
+        let mut own: Vec<_> = loose
+            .extract_if(.., |it| it.machine.as_deref() == Some(machine.name))
+            .collect();
+        match machine.state {
+            // A network plugin that fails keeps its Node from being Ready.
+            State::Broken(Cause::NodeNotReady) if !own.is_empty() => found.append(&mut own),
+            State::Broken(cause) => {
+                let evidence = own
+                    .iter()
+                    .flat_map(|it| [&it.message].into_iter().chain(&it.evidence));
+                found.push(of_fault(facts, machine, cause).because(evidence));
+            }
+            State::Changing | State::Leaving if !facts.probes.is_overdue => {}
+            State::Joining
+                if facts.phase != Phase::Starting
+                    && machine.member.is_some()
+                    && !facts.probes.is_overdue =>
+            {
+                found.extend(own.into_iter().filter(|it| it.cause != Cause::PodFailing));
+            }
+            _ => found.append(&mut own),
+        }
+    }
+    // A firewall on a broken machine also keeps it from reaching the others.
+    if found.iter().any(|it| it.cause == Cause::MemberUnhealthy) {
+        found.retain(|it| it.cause != Cause::PortBlocked);
+    }
+    found.extend(loose);
+    if lacks_network(facts, machines) && found.iter().all(|it| it.cause == Cause::NodeNotReady) {
+        let finding = Finding::new(Cause::NoNetwork, "no Node is Ready")
+            .because(["spec.addons lists no network plugin"]);
+        let advice =
+            "install a network plugin (CNI). If the cluster has one, read the Nodes' conditions";
+        found = vec![finding.advise(
+            advice,
+            facts.shell.kubectl_in_workload(&["describe", "nodes"]),
+        )];
+    }
+    let groups = machines
+        .chunk_by(|a, b| a.pool.map(|it| &it.metadata.name) == b.pool.map(|it| &it.metadata.name));
+    found.extend(groups.filter_map(|group| unprovisioned(facts, group)));
+    found
+}
+
+fn lacks_network(facts: &Facts<'_>, machines: &[Machine<'_>]) -> bool {
+    !builtin::may_have_network(&facts.view.control_plane.spec)
+        && machines.iter().all(|it| it.state != State::Serving)
+        && machines
+            .iter()
+            .any(|it| it.state == State::Broken(Cause::NodeNotReady))
+}
+
+fn of_fault(facts: &Facts<'_>, machine: &Machine<'_>, cause: Cause) -> Finding {
+    let name = machine.name;
+    let finding = match cause {
+        Cause::MachineDown => {
+            let parts = [
+                machine.pool.is_none().then_some("API server"),
+                machine.member.map(|_| "etcd member"),
+                machine.pool.map(|_| "kubelet"),
+                machine.agent.map(|_| "agent"),
+            ];
+            let silent = joined(parts.into_iter().flatten());
+            Finding::new(cause, format!("{name} is down or cut off"))
+                .because(silent.map(|parts| format!("there is no answer from its {parts}")))
+                .advise(
+                    "bring the machine back, or replace it in spec.machines and apply that",
+                    facts.shell.up(),
+                )
+        }
+        _ => of_static_pods(&facts.shell, machine, cause)
+            .unwrap_or_else(|| of_host(facts, machine, cause)),
+    };
+    finding.on(name)
+}
+
+fn of_port(machine: &Machine<'_>, service: Service) -> Option<&'static str> {
+    match machine.port(service)? {
+        Port::Refuses => Some("its port refuses connections"),
+        Port::Hangs => Some("it accepts connections, but does not answer"),
+        Port::Answers | Port::Silent => None,
+    }
+}
+
+/// A fault of etcd or the API server. `None`: the `cause` is another one.
+fn of_static_pods(shell: &Shell<'_>, machine: &Machine<'_>, cause: Cause) -> Option<Finding> {
+    let name = machine.name;
+    let new = |message: String| Finding::new(cause, message);
+    let ssh = |command| shell.ssh(machine.destination, command);
+    let of_member = machine.member.and_then(|it| it.message.as_deref());
+    let edits = machine
+        .drift
+        .iter()
+        .map(|path| format!("{path} was edited on the machine"));
+    Some(match cause {
+        Cause::DiskFull => new(format!("the disk of {name} is full"))
+            .because([of_member.unwrap_or("its Node reports DiskPressure")])
+            .advise(
+                "free some space, and then restart the kubelet",
+                ssh("sudo systemctl restart kubelet"),
+            ),
+        Cause::MemberDamaged => new(format!("etcd's data on {name} is damaged"))
+            .because(of_member)
+            .advise(
+                "Seedbed replaces the member as etcd.nodeLoss allows. To follow that",
+                shell.seedbed("explain"),
+            ),
+        Cause::MemberDamagedAgain => new(format!("etcd's data on {name} is damaged again"))
+            .because(["Seedbed has replaced its member once within a week"])
+            .advise(
+                "check the disk. Then erase the machine, so that it can join again",
+                shell.reset(name),
+            ),
+        Cause::MemberDown => new(format!("etcd on {name} does not answer"))
+            .because(of_port(machine, Service::Etcd).or(of_member))
+            .because(edits)
+            .advise("read its log", ssh(ETCD_LOG)),
+        Cause::MemberUnhealthy => new(format!("etcd on {name} is not healthy"))
+            .because(of_member)
+            .advise(
+                "check that it reaches its peers at port 2380, and read its log",
+                ssh(ETCD_LOG),
+            ),
+        Cause::ApiServerDown => new(format!("the API server on {name} is not ready"))
+            .because(of_port(machine, Service::ApiServer).or(machine.message))
+            .because(edits)
+            .advise(
+                "the kubelet restarts it. If that does not help, read its log",
+                ssh(API_SERVER_LOG),
+            ),
+        _ => return None,
+    })
+}
+
+/// A fault of the kubelet, its Node or the agent, which `seedbed up` repairs.
+fn of_host(facts: &Facts<'_>, machine: &Machine<'_>, cause: Cause) -> Finding {
+    let (name, shell) = (machine.name, &facts.shell);
+    let new = |message: String| Finding::new(cause, message);
+    let finding = match cause {
+        Cause::KubeletDown => new(format!("the kubelet on {name} is down"))
+            .because(of_port(machine, Service::Kubelet)),
+        Cause::NodeMissing => new(format!("{name} has no Node"))
+            .because(["the Node was deleted, or the kubelet cannot register it"]),
+        Cause::AgentDown => {
+            let last_seen = machine
+                .agent
+                .and_then(|it| it.last_seen.as_ref()?.parse().ok());
+            let age = last_seen.map(|time| span(facts.view.now, time));
+            new(format!("the agent on {name} is down"))
+                .because(of_port(machine, Service::Agent))
+                .because(age.map(|age| format!("the operator last reached it {age} ago")))
+        }
+        _ => {
+            let of_node = machine.node.and_then(|it| it.unready.as_deref());
+            new(format!("Node {name} is not Ready")).because(of_node.or(machine.message))
+        }
+    };
+    let is_over_ssh = machine
+        .pool
+        .is_none_or(|it| is_script(it.spec.machine_config.as_ref()));
+    match shell.up().filter(|_| is_over_ssh) {
+        Some(up) => finding.advise("repair the machine over SSH", up),
+        None => finding.advise(
+            "read the kubelet's log",
+            shell.ssh(machine.destination, KUBELET_LOG),
+        ),
+    }
+}
+
+/// One finding for the `machines` of one object that have yet to be set up.
+fn unprovisioned(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Option<Finding> {
+    let names: Vec<&str> = to_set_up(facts, machines).collect();
+    let mut finding = Finding::new(
+        Cause::AwaitingMachines,
+        format!("{} must be set up", joined(names.iter().copied())?),
+    );
+    if let [only] = names[..] {
+        finding = finding.on(only);
+    }
+    let own = &facts.view.control_plane;
+    let (object, config, has_old_disks) = match machines[0].pool {
+        Some(pool) => (pool.name_any(), &pool.spec.machine_config, false),
+        None => (
+            own.name_any(),
+            &own.spec.machine_config,
+            is_restored(facts.view.etcd_cluster()),
+        ),
+    };
+    let deliver = || facts.shell.deliver(&object, &names);
+    let (how, command) = match is_script(config.as_ref()) {
+        true => (
+            "do that over SSH",
+            facts.shell.up().or_else(|| Some(deliver())),
+        ),
+        false => ("boot each machine with the user data in its Secret", None),
+    };
+    let first = match has_old_disks {
+        true => {
+            "a machine that has its disk from before the restore only has to be turned on. \
+                 Otherwise, "
+        }
+        false => "",
+    };
+    Some(finding.advise(format!("{first}{how}"), command))
+}
+
+/// Machines that run another cluster are never named, not even one that is off.
+pub fn to_set_up<'a>(facts: &Facts<'_>, machines: &[Machine<'a>]) -> impl Iterator<Item = &'a str> {
+    let takes_servers = matches!(
+        facts.phase,
+        Phase::AwaitingMachines
+            | Phase::Starting
+            | Phase::Changing
+            | Phase::Degraded
+            | Phase::Ready
+    );
+    let due = machines
+        .iter()
+        .filter(move |it| it.state == State::Unprovisioned && (takes_servers || it.pool.is_some()));
+    // Others may have written the status, and these names end up in commands.
+    due.map(|it| it.name)
+        .filter(|name| name.parse::<NodeName>().is_ok())
+}
+
+/// What pods and machines say themselves. That needs no status, so it also works while a cluster is founded.
+pub fn of_probes(probes: &Probes, shell: &Shell<'_>) -> Vec<Finding> {
+    let mut found = of_symptoms(&probes.symptoms);
+    found.extend(probes.pods.iter().map(|(pod, log)| of_pod(pod, log, shell)));
+    found
+}
+
+fn of_pod(pod: &FailingPod, log: &[String], shell: &Shell<'_>) -> Finding {
+    let FailingPod {
+        namespace,
+        name,
+        node,
+        message,
+        crashing_container,
+    } = pod;
+    let finding = Finding::new(Cause::PodFailing, format!("pod {name} on {node} {message}"))
+        .on(node)
+        .because(quoted(log));
+    let pod = format!("pod/{name}");
+    match crashing_container {
+        Some(container) => finding.advise(
+            "read its log",
+            shell.kubectl_in_workload(&["-n", namespace, "logs", &pod, "-c", container]),
+        ),
+        None => finding.advise(
+            "read its events",
+            shell.kubectl_in_workload(&["-n", namespace, "describe", &pod]),
+        ),
+    }
+}
+
+pub(super) fn of_symptoms(symptoms: &[(String, Symptom)]) -> Vec<Finding> {
+    let mut found: Vec<Finding> = Vec::new();
+    for (name, symptom) in symptoms {
+        let new = |cause, message: String, log: &[String]| {
+            Finding::new(cause, message).on(name).because(quoted(log))
+        };
+        let finding = match symptom {
+            Symptom::Exits { unit, log } => new(
+                Cause::ServiceFailing,
+                format!("{unit} keeps exiting on {name}"),
+                log,
+            ),
+            Symptom::CannotPull(log) => new(
+                Cause::ImageMissing,
+                format!("{name} cannot pull an image"),
+                log,
+            ),
+            Symptom::Crashes { pod, log } => new(
+                Cause::PodFailing,
+                format!("pod {pod} on {name} keeps crashing"),
+                log,
+            ),
+            Symptom::Blocked {
+                owner: Some(owner),
+                at,
+            } => Finding::new(
+                Cause::PortBlocked,
+                format!("{owner} listens at {at}, but does not answer {name}"),
+            )
+            .on(owner)
+            .advise("open that port in the firewalls between them", None),
+            Symptom::Blocked { owner: None, at } => Finding::new(
+                Cause::PortBlocked,
+                format!("the endpoint {at} does not answer {name}"),
+            )
+            .because(["an API server is ready"])
+            .advise("check the load balancer or the virtual IP", None),
+            Symptom::Reaches(_) => continue,
+        };
+        // Every machine reports the same closed port.
+        if !found.iter().any(|it| {
+            [it.cause, finding.cause] == [Cause::PortBlocked; 2] && it.machine == finding.machine
+        }) {
+            found.push(finding);
+        }
+    }
+    found
+}
+
+fn quoted(log: &[String]) -> impl Iterator<Item = String> {
+    log.iter()
+        .take(3)
+        .map(|line| format!("> {}", seedbed_core::domain::untrusted(line, 400)))
+}

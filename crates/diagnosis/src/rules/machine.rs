@@ -1,0 +1,326 @@
+//! The state of each machine. Nothing else decides whether one is joining, changing or broken.
+
+use seedbed_core::conditions::MEMBERSHIP_SETTLED;
+use seedbed_core::crd::{
+    self, AgentStatus, MachineStatus, MemberRole, MemberStatus, NodePool, RolloutPhase,
+    WorkerStatus,
+};
+use seedbed_core::machine::member::MemberFault;
+use seedbed_core::membership::MAX_ATTEMPTS;
+use seedbed_core::objects::ledger::{self, is_restored};
+
+use super::facts::{Facts, STARTING};
+use super::finding::Cause;
+use crate::probes::{Node, Port, Service};
+use crate::{Phase, Tone, find};
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum State {
+    Spare,
+    /// Too few machines serve, and it waits for its turn.
+    Queued,
+    /// Somebody has to set it up, or to turn it on.
+    Unprovisioned,
+    Joining,
+    #[default]
+    Serving,
+    /// Something restarts there on purpose.
+    Changing,
+    Leaving,
+    Broken(Cause),
+}
+
+impl State {
+    pub fn tone(self) -> Tone {
+        match self {
+            Self::Serving | Self::Spare => Tone::Healthy,
+            Self::Broken(Cause::MachineDown) => Tone::Critical,
+            Self::Broken(_) => Tone::Warning,
+            _ => Tone::Progressing,
+        }
+    }
+
+    /// They follow the machine's name. `None`: there is nothing to say.
+    pub fn words(self) -> Option<&'static str> {
+        Some(match self {
+            Self::Serving | Self::Spare => return None,
+            Self::Queued => "has not joined",
+            Self::Unprovisioned => "is not set up",
+            Self::Joining => "is joining",
+            Self::Changing => "is being updated",
+            Self::Leaving => "is leaving",
+            Self::Broken(Cause::MachineDown) => "is down",
+            Self::Broken(_) => "needs attention",
+        })
+    }
+}
+
+/// A server or a worker. `None` stands for what it does not have, or what nobody knows.
+#[derive(Default)]
+pub struct Machine<'a> {
+    pub name: &'a str,
+    pub state: State,
+    pub pool: Option<&'a NodePool>,
+    /// For ssh.
+    pub(super) destination: &'a str,
+    /// What the operator says of it.
+    pub(super) message: Option<&'a str>,
+    pub(super) drift: &'a [String],
+    pub(super) member: Option<&'a MemberStatus>,
+    pub(super) agent: Option<&'a AgentStatus>,
+    pub(super) node: Option<&'a Node>,
+    pub(super) ports: Vec<(Service, Port)>,
+    is_api_ready: Option<bool>,
+    has_node: bool,
+    is_node_ready: bool,
+    /// An API server has just failed to reach it.
+    is_unreached: bool,
+}
+
+pub(super) fn all<'a>(facts: &Facts<'a>) -> Vec<Machine<'a>> {
+    let rows = facts.view.status().into_iter().flat_map(|it| &it.machines);
+    let mut all: Vec<_> = rows.map(|row| server(facts, row)).collect();
+    for pool in facts.pools {
+        let rows = pool.status.iter().flat_map(|it| &it.machines);
+        all.extend(rows.map(|row| worker(facts, pool, row)));
+    }
+    all
+}
+
+fn destination<'a>(ssh: Option<&'a crd::Ssh>, address: Option<&'a String>) -> Option<&'a String> {
+    ssh.and_then(|ssh| ssh.destination.as_ref()).or(address)
+}
+
+fn server<'a>(facts: &Facts<'a>, row: &'a MachineStatus) -> Machine<'a> {
+    let view = facts.view;
+    let spec = &view.control_plane.spec;
+    let is_it = |name: &Option<String>| name.as_ref() == Some(&row.name);
+    let listed = spec.machines.iter().find(|it| it.name == row.name);
+    let etcd = view.etcd_cluster().filter(|_| spec.has_stacked_etcd());
+    let mut machine = Machine {
+        name: &row.name,
+        destination: listed
+            .and_then(|it| destination(it.ssh.as_ref(), Some(&it.address)))
+            .unwrap_or(&row.name),
+        message: row.message.as_deref(),
+        drift: &row.drift,
+        member: etcd.and(view.members().iter().find(|it| is_it(&it.machine))),
+        agent: row.agent.as_ref(),
+        is_api_ready: Some(row.api_server_ready == Some(true)),
+        has_node: row.kubelet_version.is_some(),
+        is_node_ready: row.node_ready == Some(true),
+        ..Machine::default()
+    }
+    .probed(facts);
+    let recorded = ledger::founded(etcd);
+    let slot = recorded.and_then(|it| ledger::slot(it, &row.name));
+    let has_booted = row.api_server_ready == Some(true)
+        || if spec.has_stacked_etcd() {
+            slot.is_some_and(|it| it.started)
+        } else {
+            machine.has_node
+        };
+    // Its agent starts the new member beside the old data.
+    let join = recorded.and_then(|it| it.joins.iter().find(|it| it.machine == row.name));
+    let rejoins = is_restored(etcd) || join.is_some_and(|it| it.rejoins == Some(true));
+    // The operator gives it another member only once it answers.
+    let is_given_up =
+        join.is_some_and(|it| u8::try_from(it.attempts).is_ok_and(|count| count >= MAX_ATTEMPTS));
+    let pending = etcd
+        .and_then(|it| it.status.as_ref()?.pending_operation.as_ref())
+        .filter(|it| is_it(&it.machine));
+    let rollout = view
+        .rollout()
+        .filter(|it| it.phase == RolloutPhase::Rolling && is_it(&it.machine));
+    let is_learner = machine
+        .member
+        .is_some_and(|it| matches!(it.role, Some(MemberRole::Learner | MemberRole::Unstarted)));
+    // A new voter's API server starts only after its promotion.
+    let is_new_voter = slot.is_some_and(|it| it.generation > 0)
+        && find(view.etcd_conditions(), MEMBERSHIP_SETTLED)
+            .is_some_and(|it| facts.is_within(STARTING, it.last_transition_time.0));
+    let is_founding = matches!(facts.phase, Phase::AwaitingMachines | Phase::Starting);
+    let is_seen_down = machine.is_down() && !machine.ports.is_empty();
+    machine.state = match machine.fault() {
+        _ if row.spare == Some(true) && !view.is_short() => State::Spare,
+        _ if row.spare == Some(true) && is_seen_down => State::Broken(Cause::MachineDown),
+        _ if row.spare == Some(true) && is_given_up => State::Unprovisioned,
+        _ if row.spare == Some(true) => State::Queued,
+        _ if !has_booted && rejoins && machine.agent_answers() == Some(true) => State::Joining,
+        _ if !has_booted && is_seen_down => State::Broken(Cause::MachineDown),
+        _ if !has_booted => State::Unprovisioned,
+        _ if listed.is_none() || pending.is_some_and(|it| it.is_delayed()) => State::Leaving,
+        _ if pending.is_some_and(|it| it.is_window()) || view.reimaged() == Some(&row.name) => {
+            State::Changing
+        }
+        // With stacked etcd, a machine reboots only within a window.
+        Some(Cause::MachineDown) if etcd.is_some() && !is_founding => {
+            State::Broken(Cause::MachineDown)
+        }
+        _ if rollout.is_some() => State::Changing,
+        Some(Cause::ApiServerDown | Cause::NodeMissing | Cause::NodeNotReady) if is_new_voter => {
+            State::Joining
+        }
+        Some(_) if is_learner || is_founding => State::Joining,
+        fault => machine.at_rest(facts, fault),
+    };
+    machine
+}
+
+fn worker<'a>(facts: &Facts<'a>, pool: &'a NodePool, row: &'a WorkerStatus) -> Machine<'a> {
+    let listed = pool
+        .spec
+        .machines
+        .iter()
+        .flatten()
+        .find(|it| it.name == row.name);
+    let mut machine = Machine {
+        name: &row.name,
+        pool: Some(pool),
+        destination: listed
+            .and_then(|it| destination(it.ssh.as_ref(), it.address.as_ref()))
+            .unwrap_or(&row.name),
+        message: row.message.as_deref(),
+        agent: row.agent.as_ref(),
+        has_node: row.joined == Some(true),
+        is_node_ready: row.node_ready == Some(true),
+        ..Machine::default()
+    }
+    .probed(facts);
+    let is_draining = pool
+        .status
+        .iter()
+        .flat_map(|it| &it.draining)
+        .any(|it| it.name == row.name);
+    let rollout = pool.status.as_ref().and_then(|it| it.rollout.as_ref());
+    let is_blank = !machine.has_node
+        && row.joined != Some(true)
+        && machine.port(Service::Kubelet) != Some(Port::Answers);
+    machine.state = match machine.fault() {
+        _ if listed.is_none() || is_draining => State::Leaving,
+        _ if rollout
+            .iter()
+            .flat_map(|it| &it.machines)
+            .any(|it| it.name == row.name) =>
+        {
+            State::Changing
+        }
+        _ if is_blank && row.token_expiry.is_some() => State::Unprovisioned,
+        _ if is_blank => State::Queued,
+        fault => machine.at_rest(facts, fault),
+    };
+    machine
+}
+
+impl<'a> Machine<'a> {
+    /// Adds what the command has seen itself, which is newer than the status.
+    fn probed(mut self, facts: &Facts<'a>) -> Self {
+        let probes = facts.probes;
+        if probes.operator.is_stopped() {
+            (self.message, self.member, self.agent, self.is_api_ready) = (None, None, None, None);
+        }
+        if let Some(nodes) = &probes.nodes {
+            self.node = nodes.get(self.name);
+            self.has_node = self.node.is_some();
+            self.is_node_ready = self.node.is_some_and(|it| it.unready.is_none());
+        }
+        self.is_unreached = probes.unreached.contains(self.name);
+        // A port that answers on no machine is probably closed to this computer.
+        let is_open = |service| {
+            probes
+                .ports
+                .iter()
+                .any(|((_, other), port)| *other == service && *port == Port::Answers)
+        };
+        let own = probes
+            .ports
+            .iter()
+            .filter(|((name, service), _)| name == self.name && is_open(*service));
+        self.ports = own.map(|((_, service), port)| (*service, *port)).collect();
+        // The operator has missed a busy agent once, or has yet to see that it is back.
+        let last_seen = self
+            .agent
+            .and_then(|it| it.last_seen.as_ref()?.parse().ok());
+        if self.port(Service::Agent) == Some(Port::Answers)
+            && last_seen.is_some_and(|time| facts.is_within(STARTING, time))
+        {
+            self.agent = None;
+        }
+        self
+    }
+
+    pub(super) fn port(&self, service: Service) -> Option<Port> {
+        Some(self.ports.iter().find(|(it, _)| *it == service)?.1)
+    }
+
+    fn fails(&self, service: Service) -> bool {
+        matches!(self.port(service), Some(Port::Refuses | Port::Hangs))
+    }
+
+    fn agent_answers(&self) -> Option<bool> {
+        match self.fails(Service::Agent) {
+            true => Some(false),
+            false => self.agent.map(|it| it.last_seen.is_none()),
+        }
+    }
+
+    /// Nothing answers there. This computer alone may only lack a route, so the cluster has to agree.
+    fn is_down(&self) -> bool {
+        let is_unready = self.is_api_ready.map_or(
+            !self.is_node_ready || self.agent_answers() == Some(false),
+            |is_ready| !is_ready,
+        );
+        let is_silent = match self.ports.is_empty() {
+            true => {
+                self.agent_answers()
+                    .map_or(self.member.is_some(), |answers| !answers)
+                    && (self.pool.is_none() || !self.is_node_ready)
+            }
+            false => self.ports.iter().all(|(_, port)| *port == Port::Silent),
+        };
+        let has_no_member = self.member.is_none_or(|it| it.id.is_none());
+        is_silent && (self.is_unreached || (is_unready && has_no_member))
+    }
+
+    /// The deepest thing that is wrong: each part here depends on those before it.
+    fn fault(&self) -> Option<Cause> {
+        let sick = self.member.filter(|it| it.healthy == Some(false));
+        Some(
+            match sick.and_then(|it| MemberFault::from_message(it.message.as_ref()?)) {
+                _ if self.is_down() => Cause::MachineDown,
+                Some(MemberFault::DiskFull) => Cause::DiskFull,
+                Some(MemberFault::DamagedAgain) => Cause::MemberDamagedAgain,
+                Some(MemberFault::Damaged) => Cause::MemberDamaged,
+                _ if self.node.is_some_and(|it| it.has_disk_pressure) => Cause::DiskFull,
+                _ if self.fails(Service::Kubelet) => Cause::KubeletDown,
+                // Only the agent can tell why a member is down, and replace it.
+                _ if self.fails(Service::Agent) => Cause::AgentDown,
+                _ if sick.is_some_and(|it| it.id.is_none()) || self.fails(Service::Etcd) => {
+                    Cause::MemberDown
+                }
+                _ if sick.is_some() => Cause::MemberUnhealthy,
+                _ if self.is_api_ready == Some(false) || self.fails(Service::ApiServer) => {
+                    Cause::ApiServerDown
+                }
+                _ if !self.has_node => Cause::NodeMissing,
+                _ if !self.is_node_ready => Cause::NodeNotReady,
+                _ if self.agent_answers() == Some(false) => Cause::AgentDown,
+                _ => return None,
+            },
+        )
+    }
+
+    /// The state of a machine that no rollout and no change of members is about.
+    fn at_rest(&self, facts: &Facts<'_>, fault: Option<Cause>) -> State {
+        let is_new = self
+            .node
+            .and_then(|it| it.created)
+            .is_some_and(|it| facts.is_within(STARTING, it));
+        match fault {
+            None => State::Serving,
+            Some(Cause::NodeNotReady | Cause::AgentDown) if is_new => State::Joining,
+            Some(Cause::AgentDown) if facts.is_reloading() => State::Changing,
+            Some(cause) => State::Broken(cause),
+        }
+    }
+}
