@@ -1,6 +1,6 @@
 //! Tries the bounds that controllers enforce. `seedbed-clients` has the table of all bounds.
 
-use seedbed_clients::fixture::{is_waited_for, silent};
+use seedbed_clients::fixture::is_waited_for;
 use seedbed_core::bounds::Bound;
 
 #[test]
@@ -42,11 +42,6 @@ fn every_bound_holds_at_its_edge_and_above() {
         admitted.len() == size && admitted.contains_key(&format!("n-{}", size - 1))
     });
     Bound::NodesByName.assert_holds(|size| crate::node_pool::asked_by_name(size) == size);
-    Bound::ReportMilliseconds.assert_holds(|size| {
-        is_waited_for(size, async {
-            crate::machines::agents::tests::of_a_silent_agent(silent()).await;
-        })
-    });
     Bound::WorkersTextBytes.assert_holds(|size| crate::node_pool::is_drift_named(size));
     Bound::Keyspaces.assert_holds(|size| crate::etcd_cluster::recorded_of(size) == size);
 }

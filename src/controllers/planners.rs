@@ -20,5 +20,5 @@ pub mod etcd_rollout {
 pub mod restore {
     pub use crate::etcd_cluster::plan::inputs::last_generation;
     pub use crate::etcd_cluster::plan::restored::{SKIPPED_GENERATIONS, refounded};
-    pub use crate::etcd_restore::{DEADLINE, orders, plan, status, steps};
+    pub use crate::etcd_restore::{DEADLINE, plan, status, steps};
 }

@@ -16,6 +16,8 @@
 )]
 
 #[doc(hidden)]
+pub mod agent;
+#[doc(hidden)]
 pub mod backup;
 #[doc(hidden)]
 pub mod capsule;

@@ -3,24 +3,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use async_trait::async_trait;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use bytes::Bytes;
-use futures::StreamExt;
-use futures::stream::{self, BoxStream};
-use http::Method;
 use k8s_openapi::api::core::v1::Secret;
-use kube::{Client, ResourceExt};
-use seedbed_clients::backup::{Error, Replica, Write};
+use kube::ResourceExt;
+use seedbed_clients::agent::{AgentClient, AgentReplica};
+use seedbed_clients::backup::{Error, Replica};
 use seedbed_clients::dialer::Server;
 use seedbed_clients::kube_ext::read::{get, get_opt};
 use seedbed_core::bounds::Bound;
 use seedbed_core::crd::rules::AGENT_PORT;
 use seedbed_core::crd::{ControlPlane, EtcdCluster, KeyAlgorithm};
 use seedbed_core::domain::HostPort;
-use seedbed_core::machine::backups::{Listing, ROUTE};
-use seedbed_core::machine::member::{self, MemberReport};
+use seedbed_core::machine::member::MemberReport;
 use seedbed_core::objects::etcd_cluster::owner;
 use seedbed_core::pki::inventory::{OperatorIdentity, operator_client};
 use seedbed_core::pki::issue::issue_leaf;
@@ -30,13 +23,6 @@ use super::Reach;
 use super::plan::holders;
 use super::take::{api, seed};
 use crate::context::Context;
-use crate::machines::agents::answer;
-
-struct Agent {
-    machine: String,
-    at: HostPort,
-    client: Client,
-}
 
 pub(super) async fn replicas(
     reach: &Reach,
@@ -58,11 +44,11 @@ pub(crate) async fn member_reports(
         .await
         .unwrap_or_default();
     agents.retain(|agent| machines.contains(&agent.machine));
-    let asked = agents.into_iter().map(|agent| async move {
-        let request = http::Request::get(member::ROUTE).body(Vec::new()).ok()?;
-        let text = answer(&agent.client, request, &agent.at).await.ok()?;
-        Some((agent.machine, serde_json::from_str(&text).ok()?))
-    });
+    let asked = agents
+        .into_iter()
+        .map(|AgentReplica { machine, agent }| async move {
+            Some((machine, agent.member().await.ok()?))
+        });
     futures::future::join_all(asked)
         .await
         .into_iter()
@@ -96,7 +82,7 @@ pub(super) async fn credentials(
     ))
 }
 
-async fn agents(reach: &Reach, cluster: &EtcdCluster) -> Result<Vec<Agent>, Error> {
+async fn agents(reach: &Reach, cluster: &EtcdCluster) -> Result<Vec<AgentReplica>, Error> {
     let (agent, ca) = match owner(cluster) {
         Some(name) => {
             let found = get(&api::<ControlPlane>(&reach.client, cluster), name).await;
@@ -121,66 +107,8 @@ async fn agents(reach: &Reach, cluster: &EtcdCluster) -> Result<Vec<Agent>, Erro
         };
         let client = reach.dialer.client(&server, Arc::clone(&reach.may_write));
         let client = client.map_err(|error| Error::Cluster(error.to_string()))?;
-        Ok(Agent {
-            machine,
-            at,
-            client,
-        })
+        let agent = AgentClient::new(client, at);
+        Ok(AgentReplica { machine, agent })
     };
     holders(cluster).into_iter().map(connect).collect()
-}
-
-impl Agent {
-    /// Tries twice, because an agent keeps no connection for long.
-    async fn call(&self, method: Method, path: &str, body: Bytes) -> Result<String, String> {
-        let call = || async {
-            let request = http::Request::builder()
-                .method(&method)
-                .uri(format!("{ROUTE}{path}"));
-            let request = request
-                .body(body.to_vec())
-                .map_err(|error| error.to_string())?;
-            answer(&self.client, request, &self.at).await
-        };
-        match call().await {
-            Err(_) => call().await,
-            answered => answered,
-        }
-    }
-}
-
-#[async_trait]
-impl Replica for Agent {
-    fn machine(&self) -> &str {
-        &self.machine
-    }
-
-    async fn list(&self) -> Result<Listing, String> {
-        let text = self.call(Method::GET, "", Bytes::new()).await?;
-        serde_json::from_str(&text).map_err(|_| "its agent's answer cannot be read".to_owned())
-    }
-
-    fn read(self: Arc<Self>, path: String) -> BoxStream<'static, Result<Bytes, String>> {
-        let next = move |offset: usize| {
-            let (agent, path) = (Arc::clone(&self), format!("/{path}/{offset}"));
-            async move {
-                let text = agent.call(Method::GET, &path, Bytes::new()).await?;
-                let piece = STANDARD
-                    .decode(text)
-                    .map_err(|_| "its agent's answer cannot be read")?;
-                let next = offset + piece.len();
-                Ok((next > offset).then(|| (piece.into(), next)))
-            }
-        };
-        stream::try_unfold(0, next).boxed()
-    }
-
-    async fn write(&self, path: &str, write: Write) -> Result<(), String> {
-        let (method, path, body) = match write {
-            Write::Piece(offset, piece) => (Method::PUT, format!("/{path}/{offset}"), piece),
-            Write::End(size) => (Method::POST, format!("/{path}/{size}"), Bytes::new()),
-            Write::Delete => (Method::DELETE, format!("/{path}"), Bytes::new()),
-        };
-        self.call(method, &path, body).await.map(drop)
-    }
 }

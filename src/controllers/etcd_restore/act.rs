@@ -2,16 +2,16 @@
 
 use kube::api::PostParams;
 use kube::{Api, ResourceExt};
+use seedbed_clients::agent::orders::{order, prefixes, tidy};
 use seedbed_core::crd::{EtcdCluster, RestoreMachine, RestorePlan};
 use seedbed_core::domain::peer_url;
 use seedbed_core::machine::restore::{RestoreTask, Staging};
 use seedbed_core::objects::names;
 
 use super::observe::Observed;
-use super::orders::{order, prefixes, tidy};
 use super::plan::{new_ids, token};
 use super::status::Progress;
-use super::{IDLE, WAITING, source, steps};
+use super::{IDLE, WAITING, not_taken, source, steps};
 use crate::FIELD_MANAGER;
 use crate::error::{Error, Stop};
 use crate::etcd_cluster::plan::restored::refounded;
@@ -78,7 +78,7 @@ pub async fn stage(observed: &Observed<'_>, plan: &RestorePlan, founder: &Restor
     };
     order(observed, &founder.name, RestoreTask::Stage(staging))
         .await
-        .map_err(Stop::At)
+        .map_err(not_taken)
 }
 
 /// Writes the new cluster into the status of the EtcdCluster, whose controller copies it into the ledger ConfigMap.

@@ -2,13 +2,10 @@
 //! join it as learners, like any machine whose member was removed.
 //!
 //! `plan` proposes what a person approves, and `steps` says what is next after that. Both are pure. Each step is derived from
-//! what the seed and the agents have stored, so that any of them may die at any point. `seedbed restore -f` shares both, and
-//! `orders`.
+//! what the seed and the agents have stored, so that any of them may die at any point. `seedbed restore -f` shares both.
 
 mod act;
 mod observe;
-#[doc(hidden)]
-pub mod orders;
 #[doc(hidden)]
 pub mod plan;
 mod source;
@@ -21,6 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kube::ResourceExt;
+use seedbed_clients::agent::orders::{self, OrderError};
 use seedbed_core::crd::{EtcdRestore, RestorePhase, RestorePlan};
 use seedbed_core::machine::restore::RestoreTask;
 use seedbed_core::objects::names;
@@ -114,6 +112,10 @@ async fn propose(
     }
 }
 
+fn not_taken(error: OrderError) -> Stop<String> {
+    Stop::At(error.to_string())
+}
+
 /// Takes the next step of an approved plan.
 async fn go_on(observed: &Observed<'_>, plan: &RestorePlan) -> Result<Progress, Stop<String>> {
     let facts = observe::facts(observed, plan).await?;
@@ -126,11 +128,11 @@ async fn go_on(observed: &Observed<'_>, plan: &RestorePlan) -> Result<Progress, 
         Step::Release => act::hold(observed, false).await,
         Step::Stage => act::stage(observed, plan, facts.founder).await,
         Step::BackUp => return Ok(Progress::Prepared(source::back_up(observed).await)),
-        Step::Stop(machines) => orders::stop(observed, machines).await.map_err(Stop::At),
+        Step::Stop(machines) => orders::stop(observed, machines).await.map_err(not_taken),
         Step::Record => act::record(observed, plan, facts.founder).await,
         Step::Start => orders::order(observed, &facts.founder.name, RestoreTask::Start)
             .await
-            .map_err(Stop::At),
+            .map_err(not_taken),
         Step::Finish => match act::finish(observed, facts.founder).await {
             Ok(()) => return Ok(Progress::Completed),
             failed => failed,

@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use futures::future::join_all;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
+use seedbed_clients::agent::orders::Agents;
+use seedbed_clients::agent::{AgentClient, AgentError};
 use seedbed_clients::kube_ext::guarded::OBJECTS_PER_PAGE;
 use seedbed_clients::kube_ext::owner::is_controlled_by;
 use seedbed_clients::kube_ext::read::{get, get_opt, list};
@@ -14,14 +16,13 @@ use seedbed_core::crd::{
     ControlPlane, EtcdCluster, EtcdRestore, RestorePhase, RestorePlan, RestoreRole, RestoredKind,
 };
 use seedbed_core::domain::{AgentServer, HostPort, peer_url};
-use seedbed_core::machine::restore::{ROUTE, RestoreReport};
+use seedbed_core::machine::restore::RestoreReport;
 use seedbed_core::objects::etcd_cluster::owner;
 use seedbed_core::objects::hold::Hold;
 use seedbed_core::objects::{ledger, names};
 use seedbed_core::pki::Ca;
 use seedbed_core::pki::state::FoundCa;
 
-use super::orders::Agents;
 use super::plan::{Seen, founder, new_ids, token};
 use super::steps::Facts;
 use crate::error::{Error, Stop};
@@ -177,28 +178,32 @@ impl Observed<'_> {
             listens(self.agent_port)
         );
         let report = match agent {
-            true => {
-                self.call(&address, http::Request::get(ROUTE).body(Vec::new()))
-                    .await
-            }
-            false => Err(format!("nothing listens at port {}", self.agent_port)),
+            true => self.report(&address).await,
+            false => Err(AgentError::NotSent(format!(
+                "nothing listens at port {}",
+                self.agent_port
+            ))),
         };
-        let uid = self.restore.uid().unwrap_or_default();
         let mut members = ledger::founded(Some(&self.cluster))
             .into_iter()
             .flat_map(ledger::members);
         let member = members.find(|member| member.slot.machine == name);
-        let is_reused = peers && report.is_err() && self.runs_other_etcd(&address).await;
+        let has_answered = matches!(report, Ok(_) | Err(AgentError::Unreadable(_)));
+        let is_reused = peers && !has_answered && self.runs_other_etcd(&address).await;
         let seen = Seen {
             has_started: member.as_ref().is_some_and(|member| member.slot.started),
             member: member.map(|member| member.name),
             runs_etcd: (clients || peers) && !is_reused,
             is_on: (kubelet || agent) && !is_reused,
-            report: report.and_then(|text| RestoreReport::from_json(&text, &uid)),
+            report: report.map_err(String::from),
             name,
             address,
         };
         seen.with_later_member(self.restore, &self.cluster)
+    }
+
+    async fn report(&self, address: &str) -> Result<RestoreReport, AgentError> {
+        self.agent(address).await?.restore_report(&self.uid()).await
     }
 
     /// Whether the etcd at an address has a certificate of another CA, so that it is no old member. A lost machine may have been
@@ -221,15 +226,12 @@ impl Agents for Observed<'_> {
         self.restore.uid().unwrap_or_default()
     }
 
-    fn machines(&self) -> &[Seen] {
-        &self.machines
+    fn reported(&self, machine: &str) -> Option<(&str, &RestoreReport)> {
+        let seen = self.machines.iter().find(|seen| seen.name == machine)?;
+        Some((&seen.address, seen.report.as_ref().ok()?))
     }
 
-    async fn call(
-        &self,
-        address: &str,
-        request: http::Result<http::Request<Vec<u8>>>,
-    ) -> Result<String, String> {
+    async fn agent(&self, address: &str) -> Result<AgentClient, AgentError> {
         let (host, port) = (address.to_owned(), self.agent_port);
         let agent = AgentServer {
             address: HostPort { host, port },
@@ -237,7 +239,7 @@ impl Agents for Observed<'_> {
         };
         let namespace = self.restore.namespace().unwrap_or_default();
         self.trust
-            .call(&agent, true, request, &namespace, self.context)
+            .client(&agent, true, &namespace, self.context)
             .await
     }
 }

@@ -5,6 +5,7 @@ use jiff::SignedDuration;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{DeleteParams, Patch, PatchParams};
 use kube::{Api, ResourceExt};
+use seedbed_clients::agent::orders;
 use seedbed_clients::backup::{self, Identities, Manifest, Store};
 use seedbed_clients::capsule::Capsule;
 use seedbed_clients::kube_ext::owner::controller_of;
@@ -17,8 +18,8 @@ use seedbed_core::resolve::control_plane::known_version;
 use seedbed_core::versions::etcd_minor;
 use serde_json::json;
 
+use super::not_taken;
 use super::observe::Observed;
-use super::orders;
 use super::plan::Source;
 use crate::backups;
 use crate::error::{Error, Stop};
@@ -115,7 +116,7 @@ pub async fn send(
     let content = store.snapshot(&manifest, &identities);
     orders::send(observed, content, founder)
         .await
-        .map_err(Stop::At)
+        .map_err(not_taken)
 }
 
 async fn open(

@@ -8,7 +8,6 @@ use kube::Resource;
 use seedbed_core::bounds::Bound;
 use seedbed_core::domain::KubeVersion;
 use seedbed_core::domain::{HostPort, NodeName, untrusted};
-use seedbed_core::machine::host::HostReport;
 use seedbed_core::machine::{Account, Accounts, DeviationKind, MachinePod, Wanted};
 use seedbed_core::rollout::group::{GroupMachine, MachineGroup, Role};
 use seedbed_core::rollout::{ANSWER_PERIOD, MachineAnswers, ServedCertificates, TlsServer};
@@ -126,14 +125,12 @@ impl<K: Resource<DynamicType = ()> + Sync> Driver<'_, K> {
                 .deviations
                 .iter()
                 .find(|file| file.path == manifest)?;
-            let (agent, request) = (
-                server(group, machine).ok()?,
-                http::Request::get("/v1/report").body(Vec::new()),
-            );
-            let answer = self
+            let agent = server(group, machine).ok()?;
+            let client = self
                 .trust?
-                .call(&agent, true, request, group.namespace, self.context);
-            versions.push(HostReport::from_json(&answer.await.ok()?)?.api_server_version?);
+                .client(&agent, true, group.namespace, self.context);
+            let report = client.await.ok()?.report().await.ok()?;
+            versions.push(report.host?.api_server_version?);
         }
         versions.into_iter().min()
     }

@@ -185,7 +185,9 @@ impl<K: Resource<DynamicType = ()> + Sync> Driver<'_, K> {
             server(group, machine)?,
             self.trust.ok_or("it has no agent")?,
         );
-        trust.send(&agent, message, self.object, self.context).await
+        Ok(trust
+            .send(&agent, message, self.object, self.context)
+            .await?)
     }
 }
 

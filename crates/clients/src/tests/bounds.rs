@@ -50,7 +50,6 @@ fn is_accepted(bound: Bound, size: usize) -> Option<bool> {
         | Bound::NodeAddresses
         | Bound::AdmittedNodes
         | Bound::NodesByName
-        | Bound::ReportMilliseconds
         | Bound::WorkersTextBytes
         | Bound::Keyspaces => return None,
         // In seedbed-commands.
@@ -217,6 +216,7 @@ fn is_accepted(bound: Bound, size: usize) -> Option<bool> {
         Bound::LabelledInWorkload => labelled(size),
 
         // Agents on machines.
+        Bound::ReportMilliseconds => is_waited_for(size, crate::agent::tests::of_a_silent_agent()),
         Bound::ReportedFiles => MachineReport::of_manifests(size).is_ok(),
         Bound::ForeignManifests => {
             let report = MachineReport::of_manifests(size);

@@ -4,12 +4,11 @@ use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client};
+use seedbed_clients::agent::AgentClient;
 use seedbed_clients::etcd::room::{Room, lacks_room, relieve};
-use seedbed_clients::kube_ext::call::within;
 use seedbed_core::domain::HostPort;
 use seedbed_core::domain::size_in_words;
-use seedbed_core::machine::notes::Confirmation;
-use seedbed_core::machine::{MachinePod, MachineReport};
+use seedbed_core::machine::MachinePod;
 use seedbed_core::pki::inventory::OperatorIdentity;
 use seedbed_core::pki::{Ca, secret_names};
 use seedbed_diagnosis::probes::Refusal;
@@ -118,21 +117,15 @@ async fn set_quota(site: &Site, keys: &Keys, host: &Host, quota: u64) -> Result<
         MachinePod::Etcd.manifest(),
     );
     let agent = agent(site, keys, host, &session).await?;
-    let before = report(&agent).await;
+    let before = agent.report().await;
     session
         .run(SET_QUOTA, &[&path, &quota.to_string()], &[])
         .await?;
     let confirm = async {
-        let is_ours = !before?.edited.contains(&path);
-        let mut right = report(&agent).await?.files;
-        right.retain(|file| is_ours && file.path == path);
-        let told = Confirmation {
-            machine: host.name.clone(),
-            right,
-            ..Confirmation::default()
-        };
-        let request = http::Request::post("/v1/confirmations").body(serde_json::to_vec(&told)?)?;
-        Result::<_>::Ok(within(AGENT_CALL, agent.request_text(request)).await?)
+        let is_ours = !before?.machine.edited.contains(&path);
+        agent
+            .confirm_written(&host.name, |file| is_ours && file == path)
+            .await
     };
     if let Err(error) = confirm.await {
         site.context.say(
@@ -144,7 +137,7 @@ async fn set_quota(site: &Site, keys: &Keys, host: &Host, quota: u64) -> Result<
     Ok(())
 }
 
-async fn agent(site: &Site, keys: &Keys, host: &Host, session: &Session) -> Result<Client> {
+async fn agent(site: &Site, keys: &Keys, host: &Host, session: &Session) -> Result<AgentClient> {
     let at = HostPort {
         host: host
             .address
@@ -153,17 +146,11 @@ async fn agent(site: &Site, keys: &Keys, host: &Host, session: &Session) -> Resu
         port: site.network.agent_port.unwrap_or_default(),
     };
     let access = keys.client(OperatorIdentity::Agent, site.context.clock.now())?;
-    Ok(site.ssh.client(
+    let client = site.ssh.client(
         &session.tunnel(&at).await?,
         &at.host,
         &access.ca_pem,
         &access.identity,
-    )?)
-}
-
-async fn report(agent: &Client) -> Result<MachineReport> {
-    let request = http::Request::get("/v1/report").body(Vec::new())?;
-    Ok(MachineReport::from_json(
-        &within(AGENT_CALL, agent.request_text(request)).await?,
-    )?)
+    )?;
+    Ok(AgentClient::tunnelled(client, at.port, AGENT_CALL))
 }

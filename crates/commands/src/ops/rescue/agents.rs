@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use seedbed_clients::agent::{AgentClient, AgentError};
 use seedbed_clients::etcd::{EtcdApi, MemberEndpoint};
-use seedbed_clients::kube_ext::call::reason;
 use seedbed_core::domain::HostPort;
-use seedbed_core::machine::restore::ROUTE;
+use seedbed_core::machine::restore::RestoreReport;
 use seedbed_core::pki::inventory::OperatorIdentity;
 use tokio::time::timeout;
 
@@ -110,52 +110,36 @@ impl<'a> Tunnels<'a> {
         )
     }
 
-    /// Calls the agent of a server.
-    pub(super) async fn call(
-        &self,
-        address: &str,
-        request: http::Result<http::Request<Vec<u8>>>,
-    ) -> Result<String, String> {
-        let (
-            local,
-            Access {
-                ca_pem, identity, ..
-            },
-        ) = (self.local(address, self.port).await?, &self.access);
+    /// A new client for the agent of a server.
+    pub(super) async fn agent(&self, address: &str) -> Result<AgentClient, AgentError> {
+        let local = self.local(address, self.port).await;
+        let local = local.map_err(AgentError::NotSent)?;
+        let Access {
+            ca_pem, identity, ..
+        } = &self.access;
         let client = self.ssh.client(&local, address, ca_pem, identity);
-        let (client, request) = (
-            client.map_err(|error| error.to_string())?,
-            request.map_err(|error| error.to_string())?,
-        );
-        match timeout(CALL, client.request_text(request)).await {
-            Ok(Ok(text)) => Ok(text),
-            Ok(Err(error @ kube::Error::Api(_))) => {
-                Err(format!("its agent refuses: {}", reason(&error)))
-            }
-            _ => Err(format!(
-                "its agent does not answer at port {}; if this lasts, check that sshd allows TCP forwarding",
-                self.port
-            )),
-        }
+        let client = client.map_err(AgentError::not_sent)?;
+        Ok(AgentClient::tunnelled(client, self.port, CALL))
     }
 
-    /// What the agent of a server says of restores.
-    pub(super) async fn report(&self, address: &str, limit: Duration) -> Result<String, String> {
-        let asked = timeout(
-            limit,
-            self.call(address, http::Request::get(ROUTE).body(Vec::new())),
-        );
-        asked
-            .await
-            .unwrap_or_else(|_| Err("its agent does not answer".to_owned()))
+    /// What the agent of a server says of the restore with this `uid`.
+    pub(super) async fn report(
+        &self,
+        address: &str,
+        uid: &str,
+    ) -> Result<RestoreReport, AgentError> {
+        self.agent(address).await?.restore_report(uid).await
     }
 
     /// Those that are away, and whose agent or member answers all the same.
     pub(super) async fn still_on(&self) -> Vec<String> {
         let answers = async |(name, address): &(String, String)| {
-            let (report, revision) =
-                futures::join!(self.report(address, PROBE), self.revision(address));
-            (report.is_ok() || revision.is_some()).then(|| name.clone())
+            let (report, revision) = futures::join!(
+                timeout(PROBE, self.report(address, "")),
+                self.revision(address)
+            );
+            let has_answered = matches!(report, Ok(Ok(_) | Err(AgentError::Unreadable(_))));
+            (has_answered || revision.is_some()).then(|| name.clone())
         };
         join_all(self.away.iter().map(answers))
             .await

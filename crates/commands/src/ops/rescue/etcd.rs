@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use kube::{Api, ResourceExt};
+use seedbed_clients::agent::orders::{self, Agents, OrderError, order};
+use seedbed_clients::agent::{AgentClient, AgentError, RefusalCause};
 use seedbed_clients::backup::Cause;
 use seedbed_core::crd::{
     ControlPlane, EtcdCluster, EtcdRestore, EtcdRestoreSpec, RestoreMachine, RestorePlan,
@@ -13,15 +15,14 @@ use seedbed_core::crd::{
 };
 use seedbed_core::domain::{ClusterId, MemberId, peer_url};
 use seedbed_core::json_text;
-use seedbed_core::machine::Refusal;
 use seedbed_core::machine::restore::{RestoreReport, RestoreTask, Staging};
 use seedbed_core::membership::{machine_and_generation, member_name};
 use seedbed_core::versions::etcd_minor;
 use seedbed_operator::planners::restore::SKIPPED_GENERATIONS;
-use seedbed_operator::planners::restore::orders::{self, Agents, order};
 use seedbed_operator::planners::restore::plan::{self, Proposal, Seen, new_ids, token};
 use seedbed_operator::planners::restore::steps::{self, Facts, Step};
 use serde_json::json;
+use tokio::time::timeout;
 
 use super::agents::{PROBE, Tunnels};
 use super::journal::{self, Approved, Journal};
@@ -39,10 +40,17 @@ const RETRIES: usize = 2;
 /// Pause after an agent has refused an order because of a rollout, which it then takes back.
 const RESTARTING: Duration = Duration::from_secs(10);
 
-fn is_restarting(error: &dyn std::error::Error) -> bool {
-    error
-        .to_string()
-        .contains(&Refusal::Busy(String::new()).to_string())
+fn is_restarting(error: &(dyn std::error::Error + 'static)) -> bool {
+    matches!(
+        error.downcast_ref(),
+        Some(OrderError::Agent(
+            _,
+            AgentError::Refused {
+                cause: RefusalCause::Busy,
+                ..
+            }
+        ))
+    )
 }
 
 /// The machines of one restore, as they have just answered.
@@ -57,16 +65,13 @@ impl Agents for Observed<'_> {
         self.uid.clone()
     }
 
-    fn machines(&self) -> &[Seen] {
-        &self.machines
+    fn reported(&self, machine: &str) -> Option<(&str, &RestoreReport)> {
+        let seen = self.machines.iter().find(|seen| seen.name == machine)?;
+        Some((&seen.address, seen.report.as_ref().ok()?))
     }
 
-    async fn call(
-        &self,
-        address: &str,
-        request: http::Result<http::Request<Vec<u8>>>,
-    ) -> Result<String, String> {
-        self.tunnels.call(address, request).await
+    async fn agent(&self, address: &str) -> Result<AgentClient, AgentError> {
+        self.tunnels.agent(address).await
     }
 }
 
@@ -75,10 +80,11 @@ impl Observed<'_> {
         let (tunnels, uid) = (&self.tunnels, &self.uid);
         let ask = async |seen: &mut Seen| {
             let has_ssh = tunnels.has_ssh(&seen.address);
-            let report = tunnels
-                .report(&seen.address, if has_ssh { 2 * PROBE } else { GLANCE })
-                .await;
-            seen.report = report.and_then(|text| RestoreReport::from_json(&text, uid));
+            let limit = if has_ssh { 2 * PROBE } else { GLANCE };
+            seen.report = match timeout(limit, tunnels.report(&seen.address, uid)).await {
+                Ok(report) => report.map_err(String::from),
+                Err(_) => Err("its agent does not answer".to_owned()),
+            };
             // It only matters where no agent can stop it.
             seen.runs_etcd =
                 has_ssh && seen.report.is_err() && tunnels.revision(&seen.address).await.is_some();
@@ -192,7 +198,7 @@ pub(super) async fn plan(rescue: &Rescue<'_>, source: Option<&Source>) -> Result
                 for machine in due {
                     order(&observed, &machine, RestoreTask::Inspect)
                         .await
-                        .map_err(Wait::Because)?;
+                        .map_err(|error| Wait::Because(error.to_string()))?;
                 }
                 Err(Wait::For("the survivors to check their data".to_owned()))
             }

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use seedbed_core::machine::MachineReport;
-use seedbed_core::machine::notes::Confirmation;
 use seedbed_core::pki::issue::extend;
 use seedbed_core::pki::{Ca, KeyPair, certificates_in_der, is_issued_by, is_valid_at};
 
@@ -81,26 +79,13 @@ pub(super) async fn confirm(rescue: &Rescue<'_>, journal: &Journal) -> Result<()
             continue;
         };
         let tell = async || {
-            let report = tunnels
-                .call(&address, http::Request::get("/v1/report").body(Vec::new()))
-                .await?;
-            let mut right = MachineReport::from_json(&report)?.files;
-            right.retain(|file| paths.contains(&file.path));
-            let told = Confirmation {
-                machine: name.clone(),
-                right,
-                ..Confirmation::default()
-            };
-            let body = serde_json::to_vec(&told).map_err(|error| error.to_string())?;
-            tunnels
-                .call(
-                    &address,
-                    http::Request::post("/v1/confirmations").body(body),
-                )
+            let agent = tunnels.agent(&address).await?;
+            agent
+                .confirm_written(name, |path| paths.contains(path))
                 .await
         };
         Waiter::new(&rescue.site.context, name, TIMEOUT)
-            .until(async || tell().await.map_err(Wait::Because))
+            .until(async || tell().await.map_err(|error| Wait::Because(error.into())))
             .await?;
     }
     Ok(())

@@ -2,72 +2,78 @@
 
 use futures::TryStreamExt;
 use futures::future::try_join_all;
-use seedbed_clients::backup::Content;
-use seedbed_clients::etcd::{EtcdApi, EtcdError, MemberEndpoint};
 use seedbed_core::bounds::Bound;
 use seedbed_core::crd::{ControlPlane, EtcdCluster, RestoreMachine};
 use seedbed_core::domain::{Keyspace, untrusted};
-use seedbed_core::machine::restore::{ROUTE, RestoreOrder, RestoreTask};
+use seedbed_core::machine::restore::{RestoreOrder, RestoreReport, RestoreTask};
 use seedbed_core::manifests::ArgOwner;
 use seedbed_core::objects::ledger;
 
-use super::plan::Seen;
+use super::{AgentClient, AgentError};
+use crate::backup::Content;
+use crate::etcd::{EtcdApi, EtcdError, MemberEndpoint};
 
 /// How often an order or a part of a snapshot is sent. A busy agent may need longer for its answer than a connection lasts.
 const TRIES: usize = 3;
 
-/// The agents of the machines in a restore. Errors are for people.
-#[expect(
-    async_fn_in_trait,
-    reason = "only the futures of the operator have to be Send"
-)]
+/// The agents of the machines in a restore.
 pub trait Agents {
     /// UID of the restore.
     fn uid(&self) -> String;
 
-    /// What the machines have just said.
-    fn machines(&self) -> &[Seen];
+    /// The address of a machine, and what its agent has just reported.
+    fn reported(&self, machine: &str) -> Option<(&str, &RestoreReport)>;
 
-    /// Calls the agent at an address.
-    async fn call(
-        &self,
-        address: &str,
-        request: http::Result<http::Request<Vec<u8>>>,
-    ) -> Result<String, String>;
+    /// A new client for the agent at an address.
+    fn agent(&self, address: &str) -> impl Future<Output = Result<AgentClient, AgentError>>;
+}
+
+/// Why an order has not been taken.
+#[derive(Debug, thiserror::Error)]
+pub enum OrderError {
+    #[error("{0} has reported no member")]
+    NoMember(String),
+    /// The machine, and the last failure of its agent.
+    #[error("{0}: {1}")]
+    Agent(String, AgentError),
+    /// The backup cannot be read.
+    #[error("{0}")]
+    Snapshot(String),
 }
 
 /// Asks the agent of a machine for a task, on the member that it has just reported.
-pub async fn order(agents: &impl Agents, machine: &str, task: RestoreTask) -> Result<(), String> {
-    let seen = agents.machines().iter().find(|seen| seen.name == machine);
-    let member = seen.and_then(|seen| seen.report.as_ref().ok()?.member.clone());
-    let (Some(seen), Some(member)) = (seen, member) else {
-        return Err(format!("{machine} has reported no member"));
-    };
+pub async fn order(
+    agents: &impl Agents,
+    machine: &str,
+    task: RestoreTask,
+) -> Result<(), OrderError> {
+    let reported = agents.reported(machine);
+    let (address, member) = reported
+        .and_then(|(address, report)| Some((address, report.member.clone()?)))
+        .ok_or_else(|| OrderError::NoMember(machine.to_owned()))?;
     let order = RestoreOrder {
         restore: agents.uid(),
         member,
         task,
     };
-    let body = serde_json::to_vec(&order).map_err(|error| error.to_string())?;
-    let post = || http::Request::post(ROUTE).body(body.clone());
-    let sent = insist(agents, &seen.address, post).await;
-    sent.map_err(|why| format!("{machine}: {why}"))
+    let post = || async { agents.agent(address).await?.order_restore(&order).await };
+    insist(machine, post).await
 }
 
-async fn insist(
-    agents: &impl Agents,
-    address: &str,
-    request: impl Fn() -> http::Result<http::Request<Vec<u8>>>,
-) -> Result<(), String> {
+async fn insist<F>(machine: &str, call: impl Fn() -> F) -> Result<(), OrderError>
+where
+    F: Future<Output = Result<(), AgentError>>,
+{
     for _ in 1..TRIES {
-        if agents.call(address, request()).await.is_ok() {
+        if call().await.is_ok() {
             return Ok(());
         }
     }
-    agents.call(address, request()).await.map(drop)
+    let last = call().await;
+    last.map_err(|error| OrderError::Agent(machine.to_owned(), error))
 }
 
-pub async fn stop(agents: &impl Agents, machines: &[String]) -> Result<(), String> {
+pub async fn stop(agents: &impl Agents, machines: &[String]) -> Result<(), OrderError> {
     let orders = machines
         .iter()
         .map(|machine| order(agents, machine, RestoreTask::Stop));
@@ -79,22 +85,25 @@ pub async fn send(
     agents: &impl Agents,
     mut snapshot: Content,
     founder: &RestoreMachine,
-) -> Result<(), String> {
+) -> Result<(), OrderError> {
     let (uid, size) = (agents.uid(), Bound::ChangeBytes.limit());
     let (mut waiting, mut offset, mut has_ended) = (Vec::new(), 0, false);
     while !has_ended || !waiting.is_empty() {
         if !has_ended && waiting.len() < size {
             let next = snapshot.try_next().await;
             let next = next
-                .map_err(|error| untrusted(&error.to_string(), Bound::UntrustedMessage.limit()))?;
+                .map_err(|error| untrusted(&error.to_string(), Bound::UntrustedMessage.limit()))
+                .map_err(OrderError::Snapshot)?;
             has_ended = next.is_none();
             waiting.extend_from_slice(&next.unwrap_or_default());
             continue;
         }
         let rest = waiting.split_off(size.min(waiting.len()));
-        let put = || http::Request::put(format!("{ROUTE}/{uid}/{offset}")).body(waiting.clone());
-        let sent = insist(agents, &founder.address, put).await;
-        sent.map_err(|why| format!("{}: {why}", founder.name))?;
+        let put = || async {
+            let agent = agents.agent(&founder.address).await?;
+            agent.put_snapshot(&uid, offset, &waiting).await
+        };
+        insist(&founder.name, put).await?;
         (offset, waiting) = (offset + waiting.len(), rest);
     }
     Ok(())
