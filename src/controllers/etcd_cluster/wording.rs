@@ -2,43 +2,41 @@
 //! rules, which `seedbed explain` shows. Pure.
 
 use seedbed_core::crd::Decision;
-
-/// The `because` of a step that has ended.
-pub(super) const VERIFIED: &str = "verified by the list of members";
-pub(super) const CLOSED: &str = "closed, as nobody asks for it any more";
-pub(super) const GIVEN_UP: &str = "given up: ";
+use seedbed_core::membership::stored::{StoredReason, StoredStep};
 
 /// A verb as in "cannot add", "adding" and "added", and its object.
 pub(super) struct Phrase([&'static str; 3], String);
 
 impl Phrase {
-    /// Reads a `Step` as it is displayed and stored. `machine` finds the machine of a member ID.
-    pub(super) fn of(step: &str, machine: impl Fn(&str) -> Option<String>) -> Self {
+    /// Reads a `Step` as it is displayed and stored. `machine_of` finds the machine of a member ID.
+    pub(super) fn of(step: &str, machine_of: impl Fn(&str) -> Option<String>) -> Self {
         const REMOVE: [&str; 3] = ["remove", "removing", "removed"];
-        match step.split(' ').collect::<Vec<_>>()[..] {
-            ["add", "learner", .., name] => {
-                Self(["add", "adding", "added"], format!("{name} to etcd"))
+        match StoredStep::parse(step) {
+            StoredStep::AddLearner { machine } => {
+                Self(["add", "adding", "added"], format!("{machine} to etcd"))
             }
-            ["promote", "learner", .., name] => Self(
+            StoredStep::Promote { machine } => Self(
                 ["promote", "promoting", "promoted"],
-                format!("{name} to a voter"),
+                format!("{machine} to a voter"),
             ),
-            ["move", .., "from", from, "to", to] => {
-                let ends = machine(from).zip(machine(to));
+            StoredStep::MoveLeader { from, to } => {
+                let ends = machine_of(from).zip(machine_of(to));
                 let ends = ends.map(|(from, to)| format!(" from {from} to {to}"));
                 Self(
                     ["move", "moving", "moved"],
                     format!("etcd's leader{}", ends.unwrap_or_default()),
                 )
             }
-            ["remove", .., "machine", name] => Self(REMOVE, format!("{name} from etcd")),
-            ["remove", "member", id] => Self(REMOVE, format!("the unknown member {id}")),
-            ["keep", .., name] => Self(["restart", "restarting", "restarted"], name.to_owned()),
-            ["found", .., name] => Self(
+            StoredStep::Remove { machine } => Self(REMOVE, format!("{machine} from etcd")),
+            StoredStep::RemoveUnknown { id } => Self(REMOVE, format!("the unknown member {id}")),
+            StoredStep::Window { machine } => {
+                Self(["restart", "restarting", "restarted"], machine.to_owned())
+            }
+            StoredStep::Restore { machine } => Self(
                 ["restore", "restoring", "restored"],
-                format!("etcd on {name}"),
+                format!("etcd on {machine}"),
             ),
-            _ => Self(["start", "starting", "finished"], format!("{step:?}")),
+            StoredStep::Unknown => Self(["start", "starting", "finished"], format!("{step:?}")),
         }
     }
 
@@ -56,15 +54,14 @@ impl Phrase {
 
 /// Whether the reason for holding a step is a whole message, which needs no mention of the step.
 pub(super) fn is_wait(why: &str) -> bool {
-    why.starts_with("waiting ")
+    StoredReason::parse(why) == StoredReason::Waiting
 }
 
 /// The `because` of a stored decision, for people.
 pub fn plain_reason(because: &str) -> &str {
-    if because == CLOSED {
-        "the restart is over"
-    } else {
-        because
+    match StoredReason::parse(because) {
+        StoredReason::Closed => "the restart is over",
+        _ => because,
     }
 }
 
@@ -72,18 +69,14 @@ pub fn plain_reason(because: &str) -> &str {
 pub fn decision_in_words(decision: &Decision, machine: impl Fn(&str) -> Option<String>) -> String {
     let phrase = Phrase::of(&decision.step, machine);
     let because = decision.because.as_str();
-    if decision.held_by.is_some() {
-        phrase.held(because)
-    } else if [VERIFIED, CLOSED].contains(&because) {
-        format!("{} {}", phrase.0[2], phrase.1)
-    } else if let Some(why) = because.strip_prefix(GIVEN_UP) {
-        // A rule may have stopped it, which is stored as: I3 holds "step": why.
-        let why = why.split_once("\": ").map_or(why, |(_, why)| why);
-        format!("gave up {}: {why}", phrase.in_progress())
-    } else if because.contains(" is to restart (plan ") {
-        format!("{} for a rollout", phrase.in_progress())
-    } else {
-        format!("{}: {because}", phrase.in_progress())
+    match StoredReason::parse(because) {
+        _ if decision.held_by.is_some() => phrase.held(because),
+        StoredReason::Verified | StoredReason::Closed => format!("{} {}", phrase.0[2], phrase.1),
+        StoredReason::GivenUp(why) => format!("gave up {}: {why}", phrase.in_progress()),
+        StoredReason::Rollout => format!("{} for a rollout", phrase.in_progress()),
+        StoredReason::Waiting | StoredReason::Other => {
+            format!("{}: {because}", phrase.in_progress())
+        }
     }
 }
 
@@ -129,12 +122,19 @@ mod tests {
         };
         let waiting = "waiting for etcd to start on server-3";
         let plan = "server-3 is to restart (plan 0123456789abcdef since 2026-11-22T08:02:40Z)";
-        let stopped = format!("{GIVEN_UP}I1 holds \"{remove}\": no quorum");
+        let stopped = format!("given up: I1 holds \"{remove}\": no quorum");
 
-        assert_eq!(told(&add, VERIFIED, None), "added server-3 to etcd");
+        assert_eq!(
+            told(&add, StoredReason::VERIFIED, None),
+            "added server-3 to etcd"
+        );
         assert_eq!(told(&promote, waiting, Some("I3")), waiting);
         assert_eq!(
-            told(&Step::MoveLeader { from: id, to }, VERIFIED, None),
+            told(
+                &Step::MoveLeader { from: id, to },
+                StoredReason::VERIFIED,
+                None
+            ),
             "moved etcd's leader from server-3 to server-1"
         );
         assert_eq!(
@@ -149,6 +149,9 @@ mod tests {
             told(&window, plan, None),
             "restarting server-3 for a rollout"
         );
-        assert_eq!(told(&window, CLOSED, None), "restarted server-3");
+        assert_eq!(
+            told(&window, StoredReason::CLOSED, None),
+            "restarted server-3"
+        );
     }
 }

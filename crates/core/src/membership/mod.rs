@@ -25,6 +25,8 @@ mod plan;
 mod proposals;
 mod round;
 mod step;
+#[doc(hidden)]
+pub mod stored;
 mod verdict;
 mod views;
 

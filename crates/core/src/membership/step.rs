@@ -70,6 +70,7 @@ impl Step {
     }
 }
 
+/// Statuses store this text, and `StoredStep` reads it.
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -7,6 +7,7 @@ use crate::crd::{
 use crate::domain::{
     InitialCluster, InitialClusterState, Machine, Member, NodeName, Problem, ProblemReason,
 };
+use crate::membership::stored::StoredStep;
 
 /// A member in the ledger.
 #[derive(Clone, Debug)]
@@ -141,7 +142,12 @@ pub const RESTORED: &str = "restore-";
 pub fn is_restored(cluster: Option<&EtcdCluster>) -> bool {
     let status = cluster.and_then(|cluster| cluster.status.as_ref());
     let mut decisions = status.into_iter().flat_map(|status| &status.decisions);
-    decisions.any(|decision| decision.step.starts_with("found cluster "))
+    decisions.any(|decision| {
+        matches!(
+            StoredStep::parse(&decision.step),
+            StoredStep::Restore { .. }
+        )
+    })
 }
 
 /// Whether the member on a machine is healthy.

@@ -8,13 +8,14 @@ use seedbed_core::conditions::Clauses;
 use seedbed_core::crd::{Decision as Row, EtcdClusterStatus, Ledger, PendingOperation};
 use seedbed_core::domain::rfc3339;
 use seedbed_core::machine::member::MemberFault;
+use seedbed_core::membership::stored::StoredReason;
 use seedbed_core::membership::{
     Decision, Facts, Health, History, Invariant, Member, Operation, Outcome, ProbeRound, Progress,
     Recorded, RecordedMember, Step, evidence, lacks_replacement, plan,
 };
 
 use super::super::observed::Observed;
-use super::super::wording::{CLOSED, GIVEN_UP, Phrase, VERIFIED, is_wait};
+use super::super::wording::{Phrase, is_wait};
 use super::inputs::{
     accepted_rollback, goal, loss_timeout, operation, pending, recorded, removal_delay,
 };
@@ -156,8 +157,8 @@ impl Membership {
                 ledger::done(ledger, recorded, added, times.steady);
                 self.pending = None;
                 let how = match operation.step {
-                    Step::Window { .. } => CLOSED,
-                    _ => VERIFIED,
+                    Step::Window { .. } => StoredReason::CLOSED,
+                    _ => StoredReason::VERIFIED,
                 };
                 self.note(now, &operation.step, how);
             }
@@ -174,7 +175,8 @@ impl Membership {
             }
             Outcome::Abandon(why) => {
                 self.pending = None;
-                self.note(now, &operation.step, &format!("{GIVEN_UP}{why}"));
+                let because = format!("{}{why}", StoredReason::GIVEN_UP);
+                self.note(now, &operation.step, &because);
             }
             Outcome::Wait(_) => {}
             Outcome::Retry if timer.is_due => self.make(operation, recorded.clone()),

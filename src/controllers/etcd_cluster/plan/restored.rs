@@ -11,6 +11,7 @@ use seedbed_core::crd::{
     RestoreMachine, RestorePlan, RestoreRole,
 };
 use seedbed_core::domain::{self, ClusterId, MemberId};
+use seedbed_core::membership::stored::StoredStep;
 use seedbed_core::membership::{
     ListedMember, MAX_ATTEMPTS, machine_and_generation, member_name, quorum,
 };
@@ -88,7 +89,7 @@ pub fn refounded(
     let mut decisions = status.decisions.clone();
     decisions.push(Decision {
         time: domain::rfc3339(now),
-        step: format!("found cluster {cluster} on machine {}", founder.name),
+        step: StoredStep::restore_text(cluster, &founder.name),
         because,
         held_by: None,
     });
