@@ -19,9 +19,6 @@ use serde_json::json;
 use super::context::Context;
 use super::machines::status::short_list;
 
-/// All that a machine lacks whose turn has not come yet.
-pub const NEW_FILES: &str = "waiting for its new files";
-
 /// What workers have to follow. `None`: it has never changed.
 pub fn hash(object: &ControlPlane) -> Option<String> {
     let endpoints = Endpoints::of(object);
@@ -40,7 +37,7 @@ pub fn lacks(report: &Result<Account, String>, trials: &[HostPort]) -> Option<St
         Err(why) => return Some(why.clone()),
     };
     if !account.has_followed() {
-        return Some(NEW_FILES.to_owned());
+        return Some("waiting for its new files".to_owned());
     }
     let fault = account.reach().map_or(
         Some("has an agent that is too old to try the endpoint"),

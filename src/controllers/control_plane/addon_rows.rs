@@ -23,15 +23,18 @@ pub fn stored_rows(object: &ControlPlane) -> Vec<AddonStatus> {
 
 /// Whether an addon with which nothing is wrong waits for the next reconcile.
 pub fn is_pending(rows: &[AddonStatus]) -> bool {
-    rows.iter()
-        .any(|row| row.message.as_deref() == Some(PENDING))
+    rows.iter().any(awaits_turn)
+}
+
+/// A stored row has only its message to tell this from a failure.
+fn awaits_turn(row: &AddonStatus) -> bool {
+    row.message.as_deref() == Some(PENDING)
 }
 
 /// Sets `AddonsApplied`, and `Reconciling` if nothing more urgent has. An optional addon that fails leaves `Reconciling` alone.
 pub fn set_conditions(conditions: &mut Conditions, object: &ControlPlane, rows: &[AddonStatus]) {
-    let is_awaited = |row: &&AddonStatus| {
-        row.message.as_deref() == Some(PENDING) || !builtin::is_optional(&object.spec, &row.name)
-    };
+    let is_awaited =
+        |row: &&AddonStatus| awaits_turn(row) || !builtin::is_optional(&object.spec, &row.name);
     let (reason, text) = summary(rows.iter().filter(is_awaited));
     if !text.is_empty() && conditions.state(RECONCILING) == Some(State::False) {
         conditions.set(RECONCILING, true, reason, text);
@@ -45,8 +48,8 @@ pub fn set_conditions(conditions: &mut Conditions, object: &ControlPlane, rows: 
 fn summary<'a>(rows: impl Iterator<Item = &'a AddonStatus> + Clone) -> (Reason, String) {
     let said = |row: &AddonStatus| Some(format!("addon {}: {}", row.name, row.message.as_ref()?));
     let text = Vec::from_iter(rows.clone().filter_map(said)).join("; ");
-    let mut messages = rows.filter_map(|row| row.message.as_deref());
-    let reason = match messages.any(|message| message != PENDING) {
+    let mut unapplied = rows.filter(|row| row.message.is_some());
+    let reason = match unapplied.any(|row| !awaits_turn(row)) {
         true => Reason::AddonFailed,
         false if text.is_empty() => Reason::AsDesired,
         false => Reason::WorkloadPending,

@@ -27,7 +27,7 @@ use super::plan::upgrade::{api_server_version, record_of, status_version};
 use super::progress::{Probed, Progress};
 use super::up_to_date::up_to_date;
 use crate::machine_secrets::plan::Blocked;
-use crate::machines::agents::HAS_NEWER_KEYS;
+use crate::machines::agents::{HAS_NEWER_KEYS, has_newer_keys};
 use crate::machines::rollout_status::{self, Rollout, Standing};
 use crate::machines::status::{agents_connected, in_use, of_kubelets, with_answers};
 use crate::published_spec::Refused;
@@ -285,8 +285,7 @@ fn conditions(facts: &Facts<'_>, stored: &ControlPlaneStatus) -> Conditions {
 
 fn outdated_keys(live: &Live) -> Option<Cause> {
     let mut answers = live.answers.agents.iter();
-    let (machine, _) =
-        answers.find(|(_, answer)| answer.as_ref().is_err_and(|why| why == HAS_NEWER_KEYS))?;
+    let (machine, _) = answers.find(|(_, answer)| has_newer_keys(answer))?;
     Some(Cause {
         reason: Reason::KeysOutdated,
         message: format!("{machine}: {HAS_NEWER_KEYS}"),

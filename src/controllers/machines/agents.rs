@@ -22,6 +22,11 @@ use crate::own_certificates::OWN_RENEWAL;
 pub const HAS_NEWER_KEYS: &str =
     "it has newer keys than the seed; put the Secrets of the newest backup there";
 
+/// Whether [`HAS_NEWER_KEYS`] stands in place of a report. `Accounts` is a promised type, and has only text for a missing one.
+pub fn has_newer_keys(account: &Result<Account, String>) -> bool {
+    account.as_ref().is_err_and(|why| why == HAS_NEWER_KEYS)
+}
+
 /// Mutual authentication with agents.
 #[derive(Clone)]
 pub struct AgentTrust {

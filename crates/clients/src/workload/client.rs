@@ -145,6 +145,12 @@ pub async fn readyz(client: &Client) -> Readiness {
     }
 }
 
+/// Whether the API server rejects the client's certificate. [`readyz`] keeps only the server's words for that.
+#[doc(hidden)]
+pub fn is_unauthorized(answer: &Readiness) -> bool {
+    matches!(answer, Readiness::NotReady(why) if why == "Unauthorized")
+}
+
 /// The release that an API server reports. `None`: it did not answer.
 pub async fn served_version(client: &Client) -> Option<KubeVersion> {
     let info = within(READYZ_DEADLINE, client.apiserver_version()).await;

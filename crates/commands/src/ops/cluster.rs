@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt};
 use kube::Client;
+use seedbed_clients::workload::client::is_unauthorized;
 use seedbed_clients::workload::{AddonClient, ClientError, Readiness, readyz};
 use seedbed_core::crd::AddonPolicy;
 use seedbed_core::domain::{ControlPlane, HostPort};
@@ -148,7 +149,7 @@ impl<'a> Cluster<'a> {
                 return Ok(client.clone());
             }
             is_other |= answer == Readiness::OtherCluster;
-            is_revoked |= matches!(&answer, Readiness::NotReady(why) if why == "Unauthorized");
+            is_revoked |= is_unauthorized(&answer);
         }
         Err(match is_other {
             _ if is_revoked => NoApi::Revoked,

@@ -18,6 +18,7 @@ use seedbed_core::domain::rfc3339;
 use seedbed_core::machine::keys;
 use seedbed_core::objects::names::{ANNOTATION_APPROVE, ANNOTATION_BACKUP_REQUESTED};
 use seedbed_core::pki::rotation::{Record, secret};
+use seedbed_core::rollout::question_in;
 use seedbed_diagnosis::joined;
 use seedbed_diagnosis::view::rotation_step;
 use seedbed_diagnosis::{Shell, rollout_step};
@@ -243,7 +244,7 @@ fn questions(object: &ControlPlane, pools: &[NodePool]) -> Vec<Question> {
         phase == RolloutPhase::AwaitingApproval && failure.is_none()
     };
     let question = |text: Option<&String>, hash: &String, pool| {
-        let text = text?.split("; approve with").next()?.to_owned();
+        let text = question_in(text?).to_owned();
         let hash = hash.clone();
         Some(Question { text, hash, pool })
     };

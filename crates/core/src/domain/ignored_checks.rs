@@ -56,6 +56,13 @@ impl IgnoredChecks {
     }
 }
 
+/// The check that a fault names at its end. A `Problem` is a promised type, and has no field for it.
+#[doc(hidden)]
+pub fn failed_check(fault: &str) -> Option<Check> {
+    let (_, name) = fault.strip_suffix(')')?.rsplit_once("(check ")?;
+    serde_json::from_value(name.into()).ok()
+}
+
 impl Patch {
     /// Its field in the spec, for messages.
     pub(crate) fn field(&self) -> &str {

@@ -43,6 +43,7 @@ pub use etcd_id::{ClusterId, EtcdIdError, MemberId};
 pub use failure_domains::{neighbours, spread};
 pub use hash::{hex, sha256_hex};
 pub(crate) use ignored_checks::IgnoredChecks;
+pub use ignored_checks::failed_check;
 pub use json::{depth, elements, json_len, list_items, values, weight};
 pub use keyspace::{
     Access, AccessCall, AccessQuestion, COMPACTION_KEY, Grant, Keyspace, Permission, ROOT,

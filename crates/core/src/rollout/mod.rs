@@ -47,6 +47,7 @@ pub use facts::{Facts, InPlace, Kind, Running, Serving, Upgrade, repaired};
 pub use in_place::Edits;
 pub use maintenance::Closed;
 pub use plan::next;
+pub use questions::question_in;
 pub use questions::questions;
 pub use reload::{
     ANSWER_PERIOD, Attempt, Attempts, Reloadable, newest_shown, next_to_reload, with_attempts,

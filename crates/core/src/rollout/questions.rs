@@ -93,6 +93,13 @@ fn is_later_step(machine: &Serving, plan: &RolloutPlan) -> bool {
     steps.any(|step| paths.iter().any(|path| step.contains(path)))
 }
 
+/// The stored message of a rollout or a rotation that awaits approval, without the command for that.
+#[doc(hidden)]
+pub fn question_in(message: &str) -> &str {
+    let parts = message.split_once("; approve with");
+    parts.map_or(message, |(question, _)| question)
+}
+
 /// What a person has to approve, with the command for it; `None` if there is nothing.
 pub fn unanswered(facts: &Facts, plan: &RolloutPlan) -> Option<String> {
     let questions = questions(facts, plan);

@@ -125,7 +125,7 @@ pub fn lagging(control_plane: &ControlPlane, live: &Live) -> Option<String> {
         let why = following::lacks(report, &[]).or_else(down)?;
         Some((
             report.is_ok(),
-            why == following::NEW_FILES,
+            report.as_ref().is_ok_and(|account| !account.has_followed()),
             &machine.name,
             why,
         ))

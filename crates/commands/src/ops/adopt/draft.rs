@@ -8,8 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use seedbed_clients::workload::addons;
-use seedbed_core::crd::Check;
-use seedbed_core::domain::{ControlPlane, elements, is_below, show};
+use seedbed_core::domain::{ControlPlane, elements, failed_check, is_below, show};
 use seedbed_core::machine::{KUBELET_CONFIG, MachinePod, MachineSpec, NodeFile};
 use seedbed_core::objects::names::ANNOTATION_PROTECTED;
 use seedbed_core::pki::Leaf;
@@ -216,8 +215,7 @@ impl<'a> Draft<'a> {
             let (said, list) = (told(&*error), &self.objects[0]["spec"]["ignoreChecks"]);
             let mut ignored: Vec<Value> = elements(list).cloned().collect();
             let new = said.lines().find_map(|line| {
-                let name = line.strip_suffix(')')?.rsplit_once("(check ")?.1;
-                let check = json!(serde_json::from_value::<Check>(name.into()).ok()?);
+                let check = json!(failed_check(line)?);
                 (!ignored.contains(&check)).then_some((check, line.trim()))
             });
             let (check, why) = new.ok_or(error)?;
