@@ -2,6 +2,7 @@
 //! when its object goes, and lost when the process ends.
 
 use std::collections::{HashMap, HashSet};
+use std::hash::{BuildHasher, Hash};
 use std::mem;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -111,6 +112,21 @@ impl<T> Expiring<T> {
 /// After this time without a reconcile, an object counts as unwatched. Longer than a reconcile and the
 /// longest pause after failures together.
 const GAP: Duration = Duration::from_secs(400);
+
+/// Steps that were just logged, so that one that is repeated at each poll is logged only when it changes. Has their hashes, and
+/// when each was last taken.
+#[derive(Default)]
+pub struct Logged(Mutex<HashMap<u64, Duration>>);
+
+impl Logged {
+    /// Notes a step, and returns whether it needs a line.
+    pub fn is_new(&self, step: impl Hash, now: Duration) -> bool {
+        let mut recent = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        recent.retain(|_, taken| now.saturating_sub(*taken) < GAP);
+        let hash = recent.hasher().hash_one(step);
+        recent.insert(hash, now).is_none()
+    }
+}
 
 /// Since when an object has been watched without a gap.
 #[derive(Default)]

@@ -31,6 +31,7 @@ mod inputs;
 mod interrupted;
 #[path = "../support/kstatus.rs"]
 mod kstatus;
+mod logs;
 mod machine;
 mod network;
 mod network_plugin;

@@ -75,6 +75,17 @@ impl Job {
         }
     }
 
+    /// Most jobs find nothing to do, so they call this only once they begin to work.
+    fn log_start(&self, chore: &str, member: Option<&str>) {
+        tracing::info!(
+            namespace = self.cluster.namespace(),
+            name = self.cluster.name_any(),
+            chore,
+            member,
+            "starting a backup or upkeep"
+        );
+    }
+
     /// Asks every member of the ledger.
     async fn views(&self, cluster: &EtcdCluster) -> MemberViews {
         let members = ledger::founded(Some(cluster))

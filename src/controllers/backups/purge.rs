@@ -43,6 +43,7 @@ impl Job {
         let Some((request, views)) = requested(&live).zip(views) else {
             return Ok(());
         };
+        self.log_start("Purge", None);
         let mut revision = None;
         for member in plan::in_order(&views) {
             let space = self.space(member).await?;

@@ -291,6 +291,7 @@ impl Job {
                 "no member of etcd can give a snapshot; see condition EtcdHealthy".to_owned(),
             )
         })?;
+        self.log_start("Backup", Some(&view.name));
         let (cluster_id, member) = (answer.cluster_id.to_string(), endpoint(&view.peer_url));
         let known = cluster
             .status

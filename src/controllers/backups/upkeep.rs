@@ -85,6 +85,7 @@ impl Job {
         if self.calm_views().await.is_none() {
             return Ok(false);
         }
+        self.log_start("Defragment", Some(&member.name));
         self.etcd.defragment(&endpoint(&member.peer_url)).await?;
         let after = self.space(member).await?;
         let (before, after) = (
@@ -100,6 +101,9 @@ impl Job {
     }
 
     async fn make_room(&self, views: &MemberViews, is_new: bool) -> Result<Upkeep, EtcdError> {
+        if is_new {
+            self.log_start("MakeRoom", None);
+        }
         let members = plan::in_order(views);
         let endpoints: Vec<_> = members.iter().map(|one| endpoint(&one.peer_url)).collect();
         let defragment = |index: usize, space| self.defragment(members[index], space);

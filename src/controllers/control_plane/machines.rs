@@ -112,26 +112,13 @@ pub async fn roll_out(
     let (driver, group) = (published.driver(), published.group(live));
     let source = Probed { published, live };
     let pause = Vec::from_iter(removal::pause(etcd, live));
-    for (machine, done) in driver.take(&group, &pause, &source, permit).await? {
-        if let Err(why) = done.map_err(|left| left.why) {
-            let machine = machine.as_str();
-            tracing::warn!(
-                machine,
-                why,
-                "an API server does not stop before its etcd member is removed"
-            );
-        }
-    }
+    driver.take(&group, &pause, &source, permit).await?;
     act::release(object, &live.gone, context).await?;
     let Some(marks) = act::marks(object, context).await? else {
         return Ok(None);
     };
     let missing = missing_nodes::due(published, live, &group, &marks);
-    for (machine, done) in driver.take(&group, &missing, &source, permit).await? {
-        if let Err(why) = done.map_err(|left| left.why) {
-            tracing::warn!(machine = machine.as_str(), why, "cannot bring a Node back");
-        }
-    }
+    driver.take(&group, &missing, &source, permit).await?;
     if rotation::awaits_copy(object, &published.found.keys, live) {
         return Ok(None);
     }

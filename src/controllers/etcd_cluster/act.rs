@@ -13,7 +13,7 @@ use seedbed_clients::runtime::metrics::Metrics;
 use seedbed_core::crd::EtcdCluster;
 use seedbed_core::membership::{Facts, Operation, Outcome, Step};
 use seedbed_core::objects::etcd_cluster::{label, owner};
-use seedbed_core::objects::names;
+use seedbed_core::objects::{ledger, names};
 
 use super::memory::Context;
 use super::observed::{BackupRecord, LedgerBackup, Observed};
@@ -58,6 +58,16 @@ pub async fn write_backup(
             let config_map = config_map(cluster, record)?;
             let created = api.create(&PostParams::default(), &config_map).await;
             created.map_err(Error::api("creating the ledger ConfigMap"))?;
+            // Otherwise the ConfigMap was only lost.
+            if ledger::founded(Some(cluster)).is_none() {
+                let founders = Vec::from_iter(plan.ledger.slots.iter().map(|slot| &slot.machine));
+                tracing::info!(
+                    namespace = cluster.namespace(),
+                    name = cluster.name_any(),
+                    ?founders,
+                    "recorded the founding of etcd"
+                );
+            }
             record
         }
         Some(BackupWrite::Update(record)) => {

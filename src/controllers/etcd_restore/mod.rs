@@ -121,6 +121,20 @@ async fn go_on(observed: &Observed<'_>, plan: &RestorePlan) -> Result<Progress, 
     let facts = observe::facts(observed, plan).await?;
     let step = steps::next(&facts);
     let (said, failure) = (step.words(&facts), facts.failure(&step));
+    let (restore, context) = (observed.restore, observed.context);
+    if context
+        .memory
+        .driver
+        .logged
+        .is_new(format!("{step:?}"), context.clock.monotonic())
+    {
+        tracing::info!(
+            namespace = restore.namespace(),
+            name = restore.name_any(),
+            ?step,
+            "chose the next step of a restore"
+        );
+    }
     let done = match &step {
         Step::Held(why) => return Err(Stop::At(why.clone())),
         Step::Wait(_) => Ok(()),

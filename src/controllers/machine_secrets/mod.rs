@@ -166,5 +166,14 @@ where
     let Some(asking) = own.and_then(|config| act.asking(config)) else {
         return Ok(());
     };
-    secrets.replace(&asking).await.map(drop)
+    secrets.replace(&asking).await?;
+    tracing::info!(
+        kind = &*K::kind(&()),
+        namespace = object.namespace(),
+        name = object.name_any(),
+        machine = machine.as_str(),
+        request = ?act,
+        "marked a machine for a rollout"
+    );
+    Ok(())
 }

@@ -42,7 +42,7 @@ pub use self::steps::{Action, Step};
 use super::context::Context;
 use super::error::{Error, Stop};
 use super::fair_limit::Permit;
-use super::memory::{Expiring, Watched};
+use super::memory::{Expiring, Logged, Watched};
 
 /// A machine that refuses a new agent for this long is not just pulling and trying its image.
 const AGENT_TRIAL: Duration = Duration::from_secs(600);
@@ -62,6 +62,7 @@ pub struct MachineMemory {
     /// The first machine that refuses a new agent, with the generation of the spec. Its age tells since when.
     refusing_agent: Expiring<(NodeName, Option<i64>)>,
     served: ServedMemory,
+    pub logged: Logged,
 }
 
 /// What only its kind can get for a machine.
@@ -117,11 +118,7 @@ impl<K: Resource<DynamicType = ()> + Sync> Driver<'_, K> {
     ) -> Result<Rolled<P::Decision>, Error> {
         let clock = &self.context.clock;
         let upkeep: Vec<Action> = group.machines.iter().filter_map(Action::upkeep).collect();
-        for (machine, done) in Box::pin(self.take(group, &upkeep, source, permit)).await? {
-            if let Err(why) = done.map_err(|left| left.why) {
-                tracing::warn!(machine = machine.as_str(), why, "an agent refuses upkeep");
-            }
-        }
+        Box::pin(self.take(group, &upkeep, source, permit)).await?;
         let (mut decision, actions) = policy.decide();
         let mut held_drains = Vec::new();
         for (machine, done) in self.take(group, &actions, source, permit).await? {

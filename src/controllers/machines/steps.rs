@@ -23,6 +23,7 @@ use crate::machine_secrets::{self, release_machine};
 use crate::node_steps::until_deadline;
 
 /// A step of a machine. Each may be repeated.
+#[derive(Debug)]
 pub enum Step {
     /// Request its release or a window, or withdraw that, on its machine-config Secret.
     Mark(Act),
@@ -136,6 +137,9 @@ impl<K: Resource<DynamicType = ()> + Sync> Driver<'_, K> {
                 }
                 (None, _) => None,
             };
+            if let Some(done) = &done {
+                self.log(machine.name, step, done);
+            }
             if let (Step::TakeOut { .. }, Some(Ok(()))) = (step, &done) {
                 let name = machine.name;
                 let note = format!("machine {name} has no etcd member and no Node any more");
@@ -144,6 +148,25 @@ impl<K: Resource<DynamicType = ()> + Sync> Driver<'_, K> {
             results.extend(done.map(|done| (machine.name, done)));
         }
         Ok(results)
+    }
+
+    fn log(&self, machine: &NodeName, step: &Step, done: &Done) {
+        // A drain takes several passes, while an agent should accept a step at once.
+        let has_failed =
+            done.is_err() && !matches!(step, Step::Drain { .. } | Step::TakeOut { .. });
+        let (machine, step) = (machine.as_str(), format!("{step:?}"));
+        let why = done.as_ref().err().map(|left| left.why.as_str());
+        let now = self.context.clock.monotonic();
+        if !self.memory.logged.is_new((machine, &step, why), now) {
+            return;
+        }
+        let (kind, object) = (&*K::kind(&()), self.object.meta());
+        let (namespace, name) = (object.namespace.as_deref(), object.name.as_deref());
+        if has_failed {
+            tracing::warn!(kind, namespace, name, machine, %step, why, "a step for a machine failed");
+        } else {
+            tracing::info!(kind, namespace, name, machine, %step, awaits = why, "took a step for a machine");
+        }
     }
 
     /// Makes one attempt at a step.

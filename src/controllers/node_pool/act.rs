@@ -110,18 +110,31 @@ impl Actor<'_> {
                 let client = client.clone();
                 async move {
                     workload::put_token(&client, &secret, ensure.exists).await?;
-                    Ok::<_, CallError>((ensure.token.id().to_owned(), ensure.expires))
+                    Ok::<_, CallError>(ensure)
                 }
             })
             .collect();
         let mut answers = stream::iter(calls).buffer_unordered(MAX_CONCURRENT_WRITES);
         while let Some(made) = answers.next().await {
-            let (id, expires) = made?;
+            let Ensure {
+                slot,
+                token,
+                expires,
+                exists,
+            } = made?;
+            tracing::info!(
+                namespace = self.observed.object.namespace(),
+                name = self.observed.object.name_any(),
+                slot,
+                is_new = !exists,
+                %expires,
+                "created or extended a bootstrap token"
+            );
             let live = Live {
                 expires: Some(expires),
                 intact: true,
             };
-            self.workload.live.insert(id, live);
+            self.workload.live.insert(token.id().to_owned(), live);
         }
         Ok(())
     }
@@ -255,6 +268,11 @@ impl Actor<'_> {
     pub async fn revoke(&mut self, ids: Vec<String>) -> Result<(), CallError> {
         for id in ids {
             workload::revoke_token(self.client, &id).await?;
+            tracing::info!(
+                namespace = self.observed.object.namespace(),
+                name = self.observed.object.name_any(),
+                "revoked a bootstrap token"
+            );
             self.workload.live.remove(&id);
         }
         Ok(())

@@ -79,12 +79,24 @@ impl OwnedSecrets<'_> {
         let name = secret.name_any();
         let params = PostParams::default();
         let replaced = self.api.replace(&name, &params, secret).await;
-        replaced.map_err(Error::api("replacing a Secret"))
+        let replaced = replaced.map_err(Error::api("replacing a Secret"));
+        replaced.inspect(|secret| self.log_write(secret))
     }
 
     async fn try_create(&self, secret: &Secret) -> Result<Secret, Error> {
         let created = self.api.create(&PostParams::default(), secret).await;
-        created.map_err(Error::api("creating a Secret"))
+        let created = created.map_err(Error::api("creating a Secret"));
+        created.inspect(|secret| self.log_write(secret))
+    }
+
+    fn log_write(&self, secret: &Secret) {
+        tracing::info!(
+            kind = self.owner.kind,
+            namespace = secret.namespace(),
+            name = self.owner.name,
+            secret = secret.name_any(),
+            "wrote a Secret"
+        );
     }
 
     fn is_ours(&self, found: &ObjectMeta) -> bool {

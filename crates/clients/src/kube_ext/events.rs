@@ -128,6 +128,15 @@ impl Events {
         K: Resource<DynamicType = ()>,
     {
         let reference = object.object_ref(&());
+        // Most decisions have an event, so this is their line. It has no budget: events expire, and logs have to be complete.
+        tracing::info!(
+            kind = reference.kind,
+            namespace = reference.namespace,
+            name = reference.name,
+            reason = spec.reason,
+            note = shortened(&spec.note),
+            "recording an event"
+        );
         let Some(recorder) = self.recorder(&reference, spec) else {
             return;
         };

@@ -72,6 +72,7 @@ pub async fn drain_pass(
         let annotations = json!({names::ANNOTATION_DRAIN_STARTED: rfc3339(started)});
         let patch = json!({"metadata": {"uid": node.uid(), "annotations": annotations}});
         patch_node(client, node, patch).await?;
+        tracing::info!(node = node.name_any(), "draining a Node to delete it");
     }
     match vacate_pass(client, node, limit, started, now).await? {
         None => remove(client, node).await.map(Drained::unfinished),
