@@ -16,6 +16,6 @@ pub fn run(data: &[u8]) {
     }
     let text = String::from_utf8_lossy(data);
     let facts = Facts::parse(text.lines());
-    assert!(facts.addresses().count() <= text.lines().count());
-    let _ = (facts.release("containerd"), Needs::in_script(&text));
+    assert!(facts.networks().count() <= text.lines().count());
+    let _ = Needs::in_script(&text);
 }

@@ -148,10 +148,8 @@ pub(super) async fn init(
         .iter()
         .map(ToString::to_string)
         .collect();
-    let found = servers[0]
-        .facts
-        .one("proxy")
-        .filter(|url| args.proxy.is_none() && !url.is_empty());
+    let found = servers[0].facts.proxies.first().map(String::as_str);
+    let found = found.filter(|url| args.proxy.is_none() && !url.is_empty());
     if found.is_some() {
         context.say(
             servers[0].destination,

@@ -7,7 +7,7 @@ use clap::ValueEnum;
 use seedbed_core::builtin::POLICY_MODULE;
 use seedbed_core::domain::show;
 
-use super::facts::Facts;
+use super::facts::{Facts, ListeningPort, Release};
 use super::{Program, Target};
 
 #[cfg(test)]
@@ -82,21 +82,22 @@ pub(crate) const READ_ONLY_USR: &str = "its /usr is read-only, so nothing can be
                                         extension, or boot it with machineConfig.format: Ignition";
 
 pub(super) fn stage(target: &Target, facts: &Facts) -> Stage {
-    match (facts.one("identity"), facts.one("progress")) {
+    match (facts.identity.as_deref(), facts.progress.as_deref()) {
         (Some(found), _) if found != target.needs.identity.sha256 => Stage::OtherCluster,
-        _ if facts.is("delivering") => Stage::UnderWay,
+        _ if facts.is_delivering => Stage::UnderWay,
         // `up` was interrupted while it erased a founder that never ran.
         (None, Some(_))
             if facts
-                .one("founding")
-                .is_some_and(|it| it.starts_with(&target.needs.identity.sha256)) =>
+                .founding_note
+                .as_ref()
+                .is_some_and(|note| note.starts_with(&target.needs.identity.sha256)) =>
         {
             Stage::UnderWay
         }
         (_, Some("preparing")) => Stage::UnderWay,
         (Some(_), Some("begun")) => Stage::Failed,
         (Some(_), _) => Stage::Done,
-        (None, _) if facts.is("kubernetes") => Stage::OtherCluster,
+        (None, _) if facts.has_kubernetes => Stage::OtherCluster,
         (None, _) => Stage::Blank,
     }
 }
@@ -172,11 +173,10 @@ impl Machine<'_> {
     /// Whether the destination leads to the machine that the spec means, and to none of those `before`.
     fn is_the_one(&mut self, before: &[(&Target, &Facts)]) {
         let (host, facts) = (&self.target.host, self.facts);
-        if let Some(address) = host.address.filter(|address| !facts.owns(*address)) {
-            let own: Vec<_> = facts
-                .addresses()
-                .map(|(own, _)| own.addr().to_string())
-                .collect();
+        if let Some(address) = host.address
+            && !facts.own_addresses.contains(&address)
+        {
+            let own: Vec<_> = facts.networks().map(|own| own.addr().to_string()).collect();
             let text = format!(
                 "{} has {}, and not {address}; correct address or ssh.destination",
                 host.destination,
@@ -184,7 +184,7 @@ impl Machine<'_> {
             );
             self.fail(Check::Address, text);
         }
-        let found = facts.one("hostname").unwrap_or_default();
+        let found = &facts.hostname;
         if let Some(given) = host
             .hostname
             .as_ref()
@@ -193,10 +193,8 @@ impl Machine<'_> {
             let text = format!("is called {}, not {given}; correct hostname", show(found));
             self.fail(Check::Hostname, text);
         }
-        let id = facts.one("machine-id").filter(|id| !id.is_empty());
-        let mut twins = before.iter();
-        if let Some((twin, _)) =
-            twins.find(|(_, other)| id.is_some() && other.one("machine-id") == id)
+        let (id, mut twins) = (&facts.machine_id, before.iter());
+        if let Some((twin, _)) = twins.find(|(_, other)| !id.is_empty() && other.machine_id == *id)
         {
             let text = format!(
                 "has the machine ID of {}; correct ssh.destination, or on a clone run: rm -f /etc/machine-id /var/lib/dbus/machine-id && systemd-machine-id-setup",
@@ -208,7 +206,7 @@ impl Machine<'_> {
 
     fn takes_image(&mut self, program: Option<&Program>) {
         let (facts, needs) = (self.facts, &self.target.needs);
-        let lacking = self.target.own_image().filter(|it| !facts.has("image", it));
+        let lacking = self.target.lacking_image(facts);
         let Some((image, program)) = lacking.zip(program) else {
             return;
         };
@@ -220,7 +218,9 @@ impl Machine<'_> {
             )
         });
         let gets_ctr = needs.installs && needs.configures_containerd;
-        if let Some(text) = program.unfit_for(facts, gets_ctr).or(other) {
+        let has_ctr = gets_ctr || facts.programs.contains("ctr");
+        let unfit = program.unfit_for(&facts.architecture, &facts.glibc, has_ctr);
+        if let Some(text) = unfit.or(other) {
             self.note(None, false, text);
         }
     }
@@ -235,16 +235,13 @@ impl Machine<'_> {
             );
             self.note(None, false, text);
         }
-        for port in needs
-            .ports
-            .iter()
-            .filter(|port| facts.has("port", &format!("{port:04X}")))
-        {
+        let is_used = |port: &&u16| facts.ports.contains(&ListeningPort(**port));
+        for port in needs.ports.iter().filter(is_used) {
             let text = format!("port {port} is in use; stop what `ss -ltnp sport = {port}` shows");
             self.fail(Check::Ports, text);
         }
-        let evicts = !needs.sets_eviction && !facts.is("sets-eviction");
-        for disk in facts.disks().take(3) {
+        let evicts = !needs.sets_eviction && !facts.sets_eviction;
+        for disk in facts.disks.iter().take(3) {
             let (reserve, why) = if evicts {
                 let why = ", because the kubelet evicts pods below 15% free";
                 (disk.size / 100 * EVICTION_PERCENT, why)
@@ -255,13 +252,13 @@ impl Machine<'_> {
                 let text = format!(
                     "has {} MiB free in {}; make room for {} MiB{why}",
                     disk.free >> 10,
-                    show(disk.mount_point),
+                    show(&disk.mount_point),
                     (DISK + reserve) >> 10
                 );
                 self.fail(Check::Disk, text);
             }
         }
-        let is_taken = !any_runs && !needs.joins && facts.is("virtual-ip-answers");
+        let is_taken = !any_runs && !needs.joins && facts.virtual_ip_answers;
         if let Some(shared) = needs.virtual_ip.filter(|_| is_taken) {
             let text =
                 format!("something in its network has {shared} already; choose a free address");
@@ -272,27 +269,26 @@ impl Machine<'_> {
     /// What earlier uses of the machine have left, and its script would not put right.
     fn leftovers(&mut self) {
         let (facts, needs) = (self.facts, &self.target.needs);
-        if let Some(path) = facts
-            .one("etcd-data")
-            .filter(|_| needs.ports.contains(&2380) && !needs.joins)
+        if let Some(path) = &facts.etcd_data
+            && needs.ports.contains(&2380)
+            && !needs.joins
         {
             self.fail(Check::Leftovers, format!("has the data of an earlier etcd; if nothing needs it, run: mv {path} {path}.old"));
         }
         // One that is stopped uses no port, and comes back at the next boot.
-        if let Some(unit) = facts.one("other-kubernetes").map(show) {
+        if let Some(unit) = facts.other_kubernetes_unit.as_deref().map(show) {
             let text = format!(
                 "starts another Kubernetes at boot; uninstall that, or run: systemctl disable --now {unit}"
             );
             self.fail(Check::Leftovers, text);
         }
         // Only a warning, because it may be that of this cluster.
-        if facts.is("kubelet-certificate") {
+        if facts.has_kubelet_certificate {
             let text = "has the certificate of an earlier kubelet, which the new one would use; run: rm -r /var/lib/kubelet/pki";
             self.note(Some(Check::Leftovers), true, text);
         }
-        if let Some(file) = facts
-            .one("cni")
-            .filter(|_| !self.target.network.has_plugin())
+        if let Some(file) = facts.cni_files.first()
+            && !self.target.network.has_plugin()
         {
             let text = format!(
                 "has {}, which may win over the network plugin that you install; remove it if it is an old one",
@@ -302,13 +298,12 @@ impl Machine<'_> {
         }
         // Removing its links or programs can cut the machine off. Another Cilium takes them over.
         let plugin = &self.target.network;
-        if facts.is("cilium") && !plugin.images.iter().any(|it| it.contains("cilium")) {
+        if facts.has_cilium && !plugin.images.iter().any(|it| it.contains("cilium")) {
             let text = "still has the links and programs of an earlier Cilium, which break any other network plugin; reboot it";
             self.note(Some(Check::Leftovers), !plugin.has_plugin(), text);
         }
-        if let Some(root) = facts
-            .one("containerd-root")
-            .filter(|_| needs.configures_containerd)
+        if let Some(root) = &facts.other_containerd_root
+            && needs.configures_containerd
         {
             let text = format!(
                 "its containerd keeps its data in {}, and would get settings that do not; mount that at /var/lib/containerd and remove \
@@ -317,14 +312,14 @@ impl Machine<'_> {
             );
             self.fail(Check::Leftovers, text);
         }
-        if facts.is("read-only-usr") && needs.installs && !facts.is("kubelet") {
+        if facts.has_read_only_usr && needs.installs && !facts.has_kubelet {
             self.fail(Check::Programs, READ_ONLY_USR);
         }
     }
 
     fn system(&mut self) {
         let (facts, needs) = (self.facts, &self.target.needs);
-        if !facts.is("systemd") {
+        if !facts.has_systemd {
             self.fail(
                 Check::Systemd,
                 "does not run systemd; use a system that does",
@@ -337,24 +332,24 @@ impl Machine<'_> {
             );
             self.fail(Check::Clock, text);
         }
-        if facts.is("swap") && !needs.allows_swap {
+        if facts.has_swap && !needs.allows_swap {
             let text = "has swap; run swapoff -a and remove it from /etc/fstab, or set failSwapOn: false in spec.kubelet.config";
             self.lacks(Check::Swap, text);
         }
         let takes_v1 = needs.allows_cgroup_v1 || needs.version.is_some_and(|it| it.minor < 35);
-        if facts.is("cgroup-v1") && !takes_v1 {
+        if facts.has_cgroup_v1 && !takes_v1 {
             let text = "has cgroup v1; boot it with systemd.unified_cgroup_hierarchy=1, or set failCgroupV1: false in \
                         spec.kubelet.config";
             self.fail(Check::Cgroups, text);
         }
-        for controller in facts.all("missing-controller").take(4) {
+        for controller in facts.missing_controllers.iter().take(4) {
             let text = format!(
                 "lacks the cgroup controller {}; enable it on the kernel's command line, as with cgroup_enable=memory, and reboot",
                 show(controller)
             );
             self.fail(Check::Cgroups, text);
         }
-        for module in facts.all("missing-module").take(4) {
+        for module in facts.missing_modules.iter().take(4) {
             let text = format!(
                 "its kernel lacks {}; install the kernel's extra modules, or reboot if the kernel was just upgraded",
                 show(module)
@@ -366,15 +361,13 @@ impl Machine<'_> {
             }
         }
         // Only a warning, because a rescue must not stop for this.
-        if self.target.network.enforces_policies && facts.is("missing-nft-queue") {
+        if self.target.network.enforces_policies && facts.lacks_nft_queue {
             let text = format!(
                 "its kernel lacks {POLICY_MODULE}, so it enforces no NetworkPolicies; install the kernel's extra modules"
             );
             self.note(Some(Check::Modules), true, text);
         }
-        let memory = facts
-            .number::<u64>("memory")
-            .filter(|memory| *memory < MEMORY);
+        let memory = facts.memory_kib.filter(|memory| *memory < MEMORY);
         if let Some(memory) = memory.filter(|_| needs.serves) {
             let text = format!("has {} MiB of memory; give it 2 GiB", memory >> 10);
             self.fail(Check::Memory, text);
@@ -383,7 +376,7 @@ impl Machine<'_> {
 
     fn programs(&mut self) {
         let (facts, needs) = (self.facts, &self.target.needs);
-        let has = |program: &&str| facts.has("program", program);
+        let has = |program: &&str| facts.programs.contains(*program);
         let mut wanted = vec![&["ip"][..]];
         // The guard of etcd's data asks the other members with it, and agents download kubelets.
         if needs.ports.contains(&2380) || needs.downloads_kubelets {
@@ -405,22 +398,24 @@ impl Machine<'_> {
             let text = format!("lacks {program}; run apt-get install {deb}, or dnf install {rpm}");
             self.fail(Check::Programs, text);
         }
-        if facts.is("missing-packet-filter") && !needs.has_commands {
+        if facts.lacks_packet_filter && !needs.has_commands {
             let text = "has neither iptables nor nft, so no pod with a hostPort starts there; install the package nftables";
             self.note(Some(Check::Programs), true, text);
         }
-        if facts.is("confines-curl") && needs.installs {
+        if facts.confines_curl && needs.installs {
             let text = "its AppArmor may keep curl from saving downloads in /var/lib; if they fail, run: aa-complain curl";
             self.note(Some(Check::Programs), true, text);
         }
         const INSTALL: &str = "install it, or set spec.machineConfig.installation: {}";
-        match facts.release("containerd") {
-            Some((..2, _)) if needs.configures_containerd => {
+        match facts.containerd {
+            Some(Release(..2, _)) if needs.configures_containerd => {
                 let text = "has containerd 1, and gets settings for containerd 2; upgrade it, or let spec.machineConfig.installation \
                             install that after: apt-get remove containerd containerd.io, or dnf remove containerd.io";
                 self.lacks(Check::Containerd, text);
             }
-            None if !(facts.is("socket") || needs.installs && needs.configures_containerd) => {
+            None if facts.runtime_sockets.is_empty()
+                && !(needs.installs && needs.configures_containerd) =>
+            {
                 self.lacks(
                     Check::Containerd,
                     format!("has no container runtime; {INSTALL}"),
@@ -428,14 +423,14 @@ impl Machine<'_> {
             }
             _ => {}
         }
-        match (facts.release("kubelet"), needs.version) {
+        match (facts.kubelet, needs.version) {
             (None, _) if !needs.installs => {
                 self.lacks(
                     Check::Kubelet,
                     format!("has no /usr/bin/kubelet; {INSTALL}"),
                 );
             }
-            (Some((_, minor)), Some(version)) if minor != version.minor => {
+            (Some(Release(_, minor)), Some(version)) if minor != version.minor => {
                 let text = format!(
                     "has the kubelet of 1.{minor}, and needs that of {version}; replace /usr/bin/kubelet, or remove it and set \
                      spec.machineConfig.installation: {{}}"
@@ -448,11 +443,10 @@ impl Machine<'_> {
 
     fn network(&mut self) {
         let (host, facts, needs) = (&self.target.host, self.facts, &self.target.needs);
-        let is_local = |server: &str| server.parse().is_ok_and(|it: IpAddr| it.is_loopback());
-        if facts.all("nameserver").any(is_local)
-            || (facts.is("missing-resolv-conf") && needs.resolv_conf.as_deref() != Some(""))
+        if facts.nameservers.iter().any(IpAddr::is_loopback)
+            || (facts.lacks_resolv_conf && needs.resolv_conf.as_deref() != Some(""))
         {
-            let other = match facts.is("resolved") {
+            let other = match facts.runs_resolved {
                 true => "/run/systemd/resolve/resolv.conf",
                 false => "a file with servers that pods can reach",
             };
@@ -461,12 +455,12 @@ impl Machine<'_> {
             );
             self.lacks(Check::ResolvConf, text);
         }
-        let mut addresses = facts.addresses();
-        if addresses.any(|(own, is_leased)| is_leased && Some(own.addr()) == host.address) {
+        let mut addresses = facts.addresses.iter();
+        if addresses.any(|own| own.is_leased && Some(own.network.addr()) == host.address) {
             let text = "its address is leased; reserve it in your DHCP server, because it has to stay for life";
             self.note(Some(Check::Address), true, text);
         }
-        let is_near = |shared: &IpAddr| facts.addresses().any(|(own, _)| own.contains(shared));
+        let is_near = |shared: &IpAddr| facts.networks().any(|own| own.contains(shared));
         if let Some(shared) = needs.virtual_ip.filter(|shared| !is_near(shared)) {
             let text = format!(
                 "is in no network with {shared}; choose a free address beside its own, or use a load balancer"

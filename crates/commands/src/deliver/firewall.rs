@@ -60,17 +60,15 @@ impl Rules {
     /// VXLAN and the kubelet listen at all addresses.
     pub(crate) fn exposure(&self, facts: &Facts, address: IpAddr) -> Option<String> {
         const PLAIN: &str = "etcd and the pods use public addresses, and the pods' traffic is not encrypted; give the servers a private network";
-        let mut own = facts.addresses().map(|(own, _)| own.addr());
+        let mut own = facts.networks().map(|own| own.addr());
         let is_open = own.any(|own| is_public(own) && own.is_ipv6() == address.is_ipv6());
-        if !is_open || facts.is("filters") {
+        if !is_open || facts.filters_input {
             return is_public(address).then(|| PLAIN.to_owned());
         }
-        let mut ssh: Vec<u16> = (facts.all("ssh-port").take(8))
-            .filter_map(|port| port.parse().ok())
-            .collect();
+        let mut ssh: Vec<u16> = facts.ssh_ports.iter().copied().take(8).collect();
         ssh.extend(ssh.is_empty().then_some(22));
         let each = |rule: fn(&u16) -> String| String::from_iter(ssh.iter().map(rule));
-        let (firewall, commands) = match facts.is("prefers-firewalld") {
+        let (firewall, commands) = match facts.prefers_firewalld {
             true => (
                 "firewalld",
                 format!(

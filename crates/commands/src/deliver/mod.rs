@@ -2,12 +2,14 @@
 //!
 //! `facts` asks a machine without changing it, `checks` judges the answers, and `run` has systemd run the script of its machine
 //! config. `probe` tries the ways between machines, and to the internet. `program` is the binary from which a machine makes Seedbed's image. `trouble` finds out why Kubernetes does
-//! not come up, and `repair` restores what a machine has lost. What runs on machines is in the `.sh` files.
+//! not come up, and `repair` restores what a machine has lost. What runs on machines is in the `.sh` files, and
+//! `output` reads what they print.
 
 mod checks;
 pub mod facts;
 pub(crate) mod firewall;
 mod openssh;
+pub(crate) mod output;
 mod probe;
 mod program;
 pub(crate) mod repair;
@@ -134,6 +136,12 @@ impl Target {
         let image = self.needs.agent_image.as_deref();
         image.filter(|image| image.starts_with(REPOSITORY))
     }
+
+    /// That image, if the machine does not have it.
+    fn lacking_image(&self, facts: &Facts) -> Option<&str> {
+        self.own_image()
+            .filter(|image| !facts.images.contains(*image))
+    }
 }
 
 /// Options of all commands that set machines up.
@@ -187,13 +195,8 @@ impl<'a> Delivery<'a> {
         let answers = ask(ssh, asked).await?;
         let machines = targets.iter().zip(answers);
         let machines: Vec<_> = machines.map(|(of, (at, facts))| (of, at, facts)).collect();
-        let lacking = machines.iter().filter_map(|(target, _, facts)| {
-            target
-                .own_image()
-                .filter(|image| !facts.has("image", image))
-        });
-        let lacking: Vec<&str> = lacking.collect();
-        let program = (!lacking.is_empty()).then(|| Program::read(options.binary.as_deref()));
+        let lacks_image = (machines.iter()).any(|(of, _, facts)| of.lacking_image(facts).is_some());
+        let program = lacks_image.then(|| Program::read(options.binary.as_deref()));
         let program = program.transpose().map_err(DeliverError::Program)?;
         let seen: Vec<_> = machines.iter().map(|(of, _, facts)| (*of, facts)).collect();
         let mut findings = checks::check(&seen, program.as_ref(), options.again);
@@ -309,7 +312,7 @@ impl<'a> Delivery<'a> {
         facts: &Facts,
     ) -> Result<(), String> {
         let (name, stage) = (&target.host.name, checks::stage(target, facts));
-        let old: Vec<&str> = facts.all("cni").take(64).collect();
+        let old = Vec::from_iter(facts.cni_files.iter().map(String::as_str).take(64));
         if stage == Stage::Blank && target.network.has_plugin() && !old.is_empty() {
             let moved = session.run(include_str!("old-network.sh"), &old, &[]).await;
             moved
@@ -317,7 +320,7 @@ impl<'a> Delivery<'a> {
                 .iter()
                 .for_each(|line| session.context.say(name, line));
         }
-        let lacks = target.own_image().is_some_and(|it| !facts.has("image", it));
+        let lacks = target.lacking_image(facts).is_some();
         let program = self.program.as_ref().filter(|_| lacks);
         if stage == Stage::Done && target.node == NodeState::Missing {
             // Without a network plugin's settings, it has never had pods with addresses.
@@ -345,8 +348,8 @@ impl<'a> Delivery<'a> {
 }
 
 fn is_complete(target: &Target, facts: &Facts) -> bool {
-    let has_agent = target.needs.agent_image.is_none() || facts.is("agent");
-    has_agent && target.own_image().is_none_or(|it| facts.has("image", it))
+    let has_agent = target.needs.agent_image.is_none() || facts.has_agent;
+    has_agent && target.lacking_image(facts).is_none()
 }
 
 /// Imports the image of `program` on machines that have an agent.
@@ -355,22 +358,24 @@ pub(crate) async fn bring_image(
     hosts: &[Host],
     program: &Program,
 ) -> Result<(), DeliverError> {
-    bring_image_if(ssh, hosts, program, "agent").await
+    bring_image_if(ssh, hosts, program, |facts| facts.has_agent).await
 }
 
-/// The same for those that have this fact.
+/// The same for the machines that `needs_image` picks.
 pub(crate) async fn bring_image_if(
     ssh: &Ssh,
     hosts: &[Host],
     program: &Program,
-    fact: &str,
+    needs_image: fn(&Facts) -> bool,
 ) -> Result<(), DeliverError> {
     let needs = Needs::default();
     let answers = ask(ssh, hosts.iter().map(|host| (host, &needs))).await?;
     let lacking = hosts.iter().zip(&answers);
-    let lacking = lacking.filter(|(_, (_, it))| it.is(fact) && !it.has("image", &program.image));
+    let lacking = lacking
+        .filter(|(_, (_, facts))| needs_image(facts) && !facts.images.contains(&program.image));
     let unfit = lacking.clone().filter_map(|(host, (_, facts))| {
-        let why = program.unfit_for(facts, false)?;
+        let has_ctr = facts.programs.contains("ctr");
+        let why = program.unfit_for(&facts.architecture, &facts.glibc, has_ctr)?;
         Some(format!("  {}: {why}", host.name))
     });
     let unfit: Vec<String> = unfit.collect();
@@ -430,17 +435,16 @@ pub(crate) async fn identified(
     let Host {
         name, destination, ..
     } = host;
-    let hostname = facts.one("hostname").unwrap_or_default();
+    let hostname = &facts.hostname;
     let is_it = match host.address {
-        Some(address) => facts.owns(address),
+        Some(address) => facts.own_addresses.contains(&address),
         None => hostname.eq_ignore_ascii_case(host.hostname.as_ref().unwrap_or(name)),
     };
     // An erasure that was interrupted leaves files without a CA, and the note of the first boot.
-    let is_foreign = facts
-        .one("identity")
-        .map_or(facts.is("kubernetes") && !facts.is("progress"), |found| {
-            found != needs.identity.sha256
-        });
+    let is_foreign = match &facts.identity {
+        Some(found) => *found != needs.identity.sha256,
+        None => facts.has_kubernetes && facts.progress.is_none(),
+    };
     let why = if !is_it {
         format!(
             "{destination} is another machine, {}; correct ssh.destination",

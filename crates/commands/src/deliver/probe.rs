@@ -13,6 +13,7 @@ use seedbed_core::machine_config::script::Needs;
 use super::checks::{Check, Finding};
 use super::facts::Facts;
 use super::firewall::Rules;
+use super::output::script_output;
 use super::{AT_ONCE, Host, Network, REPOSITORY, Session};
 
 #[cfg(test)]
@@ -20,6 +21,24 @@ mod tests;
 
 const KUBELET: u16 = 10_250;
 const VXLAN: u16 = 8472;
+const SCRIPT: &str = include_str!("probe.sh");
+
+script_output! {
+    /// What one peer has found in all three phases.
+    struct Reachability from SCRIPT {
+        listening_ports: BTreeSet<u16> = "listens",
+        firewall: Option<String> = "firewall",
+        has_closed_range: bool = "closed",
+        refused: BTreeSet<(IpAddr, u16)> = "refused",
+        blocked: BTreeSet<(IpAddr, u16)> = "blocked",
+        /// Each URL with its error.
+        failed_downloads: Vec<(String, String)> = "download",
+        failed_registries: Vec<(String, String)> = "registry",
+        has_sent_udp: bool = "sent",
+        heard_from: BTreeSet<String> = "heard",
+        has_listened_to_the_end: bool = "listened",
+    }
+}
 
 /// A machine that answers over SSH.
 pub(super) struct Peer<'a> {
@@ -53,7 +72,7 @@ pub(super) async fn run(probe: &Probe<'_>, sessions: &[Session]) -> Vec<Finding>
             let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
             // Whoever loses the connection here finds that out when it matters.
             session
-                .run(include_str!("probe.sh"), &arguments, input.as_bytes())
+                .run(SCRIPT, &arguments, input.as_bytes())
                 .await
                 .unwrap_or_default()
         };
@@ -66,11 +85,7 @@ pub(super) async fn run(probe: &Probe<'_>, sessions: &[Session]) -> Vec<Finding>
             .zip(answers)
             .for_each(|(all, lines)| all.extend(lines));
     }
-    let found: Vec<Facts> = said
-        .iter()
-        .map(|lines| Facts::parse(lines.iter().map(String::as_str)))
-        .collect();
-    probe.judge(&found)
+    probe.judge(&Vec::from_iter(said.iter().map(Reachability::parse)))
 }
 
 /// The registry of an image as containerd names it, and the path of its manifest below `/v2` there.
@@ -86,12 +101,9 @@ fn manifest_of(image: &str) -> (&str, String) {
     (registry, format!("{owner}{name}/manifests/{reference}"))
 }
 
-/// The first URL of this kind that a machine does not reach, and why.
-fn unreached_urls(facts: &Facts, kind: &str) -> Option<String> {
-    let failures: BTreeMap<_, _> = facts
-        .all(kind)
-        .filter_map(|line| line.split_once(' '))
-        .collect();
+/// The first URL that a machine does not reach, and why.
+fn unreached_urls(failures: &[(String, String)]) -> Option<String> {
+    let failures = BTreeMap::from_iter(failures.iter().map(|(url, why)| (&**url, &**why)));
     let (url, why) = failures.first_key_value()?;
     // Without curl's timing, machines with the same fault share a line.
     let timing = why.split_once(" after ").zip(why.split_once(" ms"));
@@ -186,13 +198,17 @@ impl Probe<'_> {
                 .iter()
                 .map(|variable| format!("proxy {variable}\n")),
         );
-        let architecture = if facts.has("architecture", "aarch64") {
+        let architecture = if facts.architecture == "aarch64" {
             "arm64"
         } else {
             "amd64"
         };
         for download in &needs.downloads {
-            let is_there = facts.is(&download.program) || facts.has("program", &download.program);
+            let is_there = match &*download.program {
+                "containerd" => facts.has_containerd,
+                "kubelet" => facts.has_kubelet,
+                other => facts.programs.contains(other),
+            };
             if !is_there
                 && (needs.configures_containerd
                     || !matches!(&*download.program, "containerd" | "runc"))
@@ -211,7 +227,7 @@ impl Probe<'_> {
             .chain(&self.network.images)
             .filter(|_| needs.configures_containerd);
         let lacking =
-            images.filter(|image| !image.starts_with(REPOSITORY) && !facts.has("image", image));
+            images.filter(|image| !image.starts_with(REPOSITORY) && !facts.images.contains(*image));
         // One image of each registry. A registry that answers may still refuse this machine.
         for (name, path) in BTreeMap::from_iter(lacking.map(|image| manifest_of(image))) {
             let mirror = needs
@@ -229,18 +245,22 @@ impl Probe<'_> {
     }
 
     /// By the place of the machine that is not reached: the ports, and who has tried them.
-    fn closed(&self, found: &[Facts]) -> BTreeMap<usize, (BTreeSet<String>, BTreeSet<&str>)> {
+    fn closed(
+        &self,
+        found: &[Reachability],
+    ) -> BTreeMap<usize, (BTreeSet<String>, BTreeSet<&str>)> {
         let mut closed = BTreeMap::<usize, (BTreeSet<String>, BTreeSet<&str>)>::new();
         for (from, tried) in self.peers.iter().zip(found) {
             for (index, to, address) in self.targets(from) {
                 // Silence and refusals only count at a port that had our listener from start to end.
                 let listens = |port: u16| {
-                    found[index].is("listened") && found[index].has("listens", &port.to_string())
+                    found[index].has_listened_to_the_end
+                        && found[index].listening_ports.contains(&port)
                 };
                 let is_closed = |port: &u16| {
-                    let target = format!("{address} {port}");
-                    tried.has("blocked", &target)
-                        || (listens(*port) && tried.has("refused", &target))
+                    let target = (address, *port);
+                    tried.blocked.contains(&target)
+                        || (listens(*port) && tried.refused.contains(&target))
                 };
                 let ports = self
                     .ports(self.is_server(from.host), to.host)
@@ -248,8 +268,8 @@ impl Probe<'_> {
                     .filter(is_closed);
                 let is_unheard = self.network.uses_vxlan
                     && listens(VXLAN)
-                    && tried.is("sent")
-                    && !found[index].has("heard", &from.host.name);
+                    && tried.has_sent_udp
+                    && !found[index].heard_from.contains(&from.host.name);
                 for port in ports
                     .map(|port| port.to_string())
                     .chain(is_unheard.then(|| format!("{VXLAN}/udp")))
@@ -264,9 +284,9 @@ impl Probe<'_> {
     }
 
     /// `found` has what each peer has printed.
-    fn judge(&self, found: &[Facts]) -> Vec<Finding> {
+    fn judge(&self, found: &[Reachability]) -> Vec<Finding> {
         let (mut findings, mut closed) = (Vec::new(), self.closed(found));
-        for (index, (peer, facts)) in self.peers.iter().zip(found).enumerate() {
+        for (index, (peer, tried)) in self.peers.iter().zip(found).enumerate() {
             let mut note = |check, is_warning, text| {
                 findings.push(Finding {
                     machine: peer.host.name.clone(),
@@ -282,8 +302,8 @@ impl Probe<'_> {
                     Vec::from_iter(ports).join(", ")
                 )
             });
-            match (facts.one("firewall"), unreached) {
-                (Some(firewall), unreached) if unreached.is_some() || facts.is("closed") => {
+            match (&tried.firewall, unreached) {
+                (Some(firewall), unreached) if unreached.is_some() || tried.has_closed_range => {
                     let is_guess = unreached.is_none() && peer.new.is_none();
                     let what = unreached.unwrap_or_else(|| {
                         "its firewall has no rule for all traffic of pods".to_owned()
@@ -305,7 +325,7 @@ impl Probe<'_> {
                 (_, None) => {}
             }
             let exposed = peer.new.and_then(|(_, own)| {
-                let address = peer.host.address.or(own.number("source"))?;
+                let address = peer.host.address.or(own.default_route_source)?;
                 Rules::of(self.network, peer.host).exposure(own, address)
             });
             exposed
@@ -313,19 +333,19 @@ impl Probe<'_> {
                 .for_each(|text| note(Check::Firewall, true, text));
             // The user's commands may open the way, or bring what is missing.
             let may_change = peer.new.is_some_and(|(needs, _)| needs.has_commands);
-            for (kind, check, fix) in [
+            for (failures, check, fix) in [
                 (
-                    "download",
+                    &tried.failed_downloads,
                     Check::Downloads,
                     "give seedbed init a --proxy, or name a mirror in spec.machineConfig.installation and spec.kubelet.source",
                 ),
                 (
-                    "registry",
+                    &tried.failed_registries,
                     Check::Images,
                     "give seedbed init a --proxy or a --registry-mirror",
                 ),
             ] {
-                if let Some(what) = unreached_urls(facts, kind) {
+                if let Some(what) = unreached_urls(failures) {
                     note(check, may_change, format!("{what}; {fix}"));
                 }
             }

@@ -10,7 +10,8 @@ use object::elf::{EM_AARCH64, EM_X86_64, FileHeader64, VER_FLG_WEAK};
 use object::read::elf::FileHeader;
 use seedbed_core::domain::{sha256_hex, show};
 
-use super::facts::Facts;
+use super::facts::Release;
+use super::output::Value;
 
 /// No registry can have this name, so no machine pulls somebody else's image for it.
 pub(crate) const REPOSITORY: &str = "seedbed.invalid/seedbed";
@@ -64,23 +65,27 @@ impl Program {
         })
     }
 
-    /// Why a machine cannot make the image, and the fix. One that `gets_ctr` is about to install containerd.
-    pub(crate) fn unfit_for(&self, facts: &Facts, gets_ctr: bool) -> Option<String> {
-        let architecture = facts.one("architecture").unwrap_or_default();
+    /// Why a machine cannot make the image, and the fix. `has_ctr` also holds for one that is about to install containerd.
+    pub(crate) fn unfit_for(
+        &self,
+        architecture: &str,
+        glibc: &str,
+        has_ctr: bool,
+    ) -> Option<String> {
         Some(if self.architecture != architecture {
             format!(
                 "is {}, and the binary is for {}; give --binary for that. A cluster of both needs an image in a registry",
                 show(architecture),
                 self.architecture
             )
-        } else if !(facts.has("program", "ctr") || gets_ctr) {
+        } else if !has_ctr {
             "has no ctr to import Seedbed's image; use containerd, or set agent.image to an image in a registry".to_owned()
         } else if let Some((major, minor)) = self.glibc
-            && facts.release("glibc") < self.glibc
+            && Release::parse(glibc) < Some(Release(major, minor))
         {
             format!(
                 "has glibc {}, and the binary needs {major}.{minor}; build a static one with make build",
-                show(facts.one("glibc").unwrap_or_default())
+                show(glibc)
             )
         } else {
             return None;
@@ -169,9 +174,7 @@ mod tests {
             ("OTHER_9.9", "", true),
         ] {
             let program = linked_to(version);
-            let architecture = program.architecture;
-            let facts = format!("@architecture {architecture}\n@program ctr\n@glibc {machine}");
-            let unfit = program.unfit_for(&Facts::parse(facts.lines()), false);
+            let unfit = program.unfit_for(program.architecture, machine, true);
             assert_eq!(unfit.is_none(), is_fit, "{version} on {machine}: {unfit:?}");
         }
     }

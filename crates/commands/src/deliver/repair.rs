@@ -1,5 +1,6 @@
 //! Gives a machine that was set up what it has lost since. This needs neither the API nor its agent.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use futures::{StreamExt, stream};
@@ -7,6 +8,7 @@ use seedbed_core::domain::{KubeVersion, untrusted};
 
 use super::checks::{Stage, stage};
 use super::facts::{self, Facts};
+use super::output::script_output;
 use super::{
     AT_ONCE, DeliverError, Host, Program, REPOSITORY, RUN_INPUT, Session, Ssh, SshError, Target,
     bring_image,
@@ -15,6 +17,22 @@ use super::{
 const SCRIPT: &str = include_str!("repair.sh");
 /// In the order in which they depend on each other.
 const UNITS: [&str; 3] = ["containerd", "seedbed-virtual-ip", "kubelet"];
+
+script_output! {
+    /// What `look` finds.
+    struct Symptoms from SCRIPT {
+        is_busy: bool = "busy",
+        /// The name that its agent has for it.
+        machine: Option<String> = "machine",
+        agent_image: Option<String> = "agent-image",
+        api_server: Option<KubeVersion> = "release",
+        /// `None`: the hostname does not decide it.
+        node_name: Option<String> = "node-name",
+        missing_programs: Vec<String> = "missing",
+        stopped: BTreeSet<String> = "stopped",
+        hung: BTreeSet<String> = "hung",
+    }
+}
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Repair {
@@ -45,7 +63,7 @@ pub(crate) struct Examined<'a> {
     target: &'a Target,
     pub session: Session,
     facts: Facts,
-    symptoms: Facts,
+    symptoms: Symptoms,
 }
 
 /// Looks at the machines that SSH reaches. The others may be healthy, so that is no error.
@@ -60,25 +78,22 @@ pub(crate) async fn examine<'a>(ssh: &Ssh, targets: &'a [Target]) -> Vec<Examine
             false => "",
         };
         let look = ["look", runtime];
-        let asked = futures::try_join!(
-            facts::ask(&session, needs),
-            facts::gather(&session, SCRIPT, &look)
-        );
-        let (facts, symptoms) = asked
+        let asked =
+            futures::try_join!(facts::ask(&session, needs), session.run(SCRIPT, &look, &[]));
+        let (facts, lines) = asked
             .inspect_err(|error| {
                 ssh.context
                     .say(&host.name, &format!("warning: cannot check it: {error}"))
             })
             .ok()?;
-        let is_it = symptoms.one("machine").is_none_or(|name| name == host.name);
-        (is_it && stage(target, &facts) == Stage::Done && !symptoms.is("busy")).then_some(
-            Examined {
-                target,
-                session,
-                facts,
-                symptoms,
-            },
-        )
+        let symptoms = Symptoms::parse(lines);
+        let is_it = (symptoms.machine.as_ref()).is_none_or(|name| *name == host.name);
+        (is_it && stage(target, &facts) == Stage::Done && !symptoms.is_busy).then_some(Examined {
+            target,
+            session,
+            facts,
+            symptoms,
+        })
     };
     let all: Vec<_> = stream::iter(targets)
         .map(one)
@@ -89,26 +104,27 @@ pub(crate) async fn examine<'a>(ssh: &Ssh, targets: &'a [Target]) -> Vec<Examine
 }
 
 /// What a machine needs, in order. Only one that Seedbed `installs` programs on is known to need all of them.
-fn repairs(symptoms: &Facts, installs: bool) -> Vec<Repair> {
+fn repairs(symptoms: &Symptoms, installs: bool) -> Vec<Repair> {
     let mut repairs = Vec::new();
-    let missing: Vec<&str> = symptoms.all("missing").collect();
+    let (missing, hung) = (&symptoms.missing_programs, &symptoms.hung);
     if installs && !missing.is_empty() {
         repairs.push(Repair::Install(untrusted(&missing.join(", "), 300)));
     }
     for unit in UNITS {
-        repairs.extend(symptoms.has("stopped", unit).then_some(Repair::Start(unit)));
-        repairs.extend(symptoms.has("hung", unit).then_some(Repair::Restart(unit)));
+        repairs.extend(
+            symptoms
+                .stopped
+                .contains(unit)
+                .then_some(Repair::Start(unit)),
+        );
+        repairs.extend(hung.contains(unit).then_some(Repair::Restart(unit)));
     }
     // Without an agent, nothing tells a new hostname from a wrong `ssh.destination`.
-    let names = symptoms.one("machine").zip(symptoms.one("node-name"));
+    let names = symptoms.machine.as_ref().zip(symptoms.node_name.as_ref());
     if names.is_some_and(|(machine, node)| !machine.eq_ignore_ascii_case(node)) {
         repairs.push(Repair::PinNodeName);
     }
-    repairs.extend(
-        symptoms
-            .has("hung", "agent")
-            .then_some(Repair::RestartAgent),
-    );
+    repairs.extend(hung.contains("agent").then_some(Repair::RestartAgent));
     repairs
 }
 
@@ -122,12 +138,13 @@ impl Examined<'_> {
     }
 
     pub(crate) fn lacks_kubelet(&self) -> bool {
-        self.target.needs.installs && self.symptoms.has("missing", "kubelet")
+        let missing = &self.symptoms.missing_programs;
+        self.target.needs.installs && missing.iter().any(|program| program == "kubelet")
     }
 
     /// That of its API server, if it has one.
     pub(crate) fn release(&self) -> Option<KubeVersion> {
-        KubeVersion::reported(self.symptoms.one("release")?)
+        self.symptoms.api_server
     }
 
     /// Makes its repairs. `installation` is the script for its programs.
@@ -156,8 +173,8 @@ impl Examined<'_> {
 
     /// The image of its agent, if the machine has lost that and no registry has it.
     pub(crate) fn lost_image(&self) -> Option<&str> {
-        let image = self.symptoms.one("agent-image")?;
-        (image.starts_with(REPOSITORY) && self.facts.is("image") && !self.facts.has("image", image))
+        let (image, images) = (self.symptoms.agent_image.as_deref()?, &self.facts.images);
+        (image.starts_with(REPOSITORY) && !images.is_empty() && !images.contains(image))
             .then_some(image)
     }
 
@@ -183,7 +200,7 @@ mod tests {
     use super::*;
 
     fn of(symptoms: &str, installs: bool) -> Vec<Repair> {
-        repairs(&Facts::parse(symptoms.split(", ")), installs)
+        repairs(&Symptoms::parse(symptoms.split(", ")), installs)
     }
 
     #[test]

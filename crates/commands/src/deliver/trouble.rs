@@ -1,11 +1,28 @@
 //! Asks machines that were set up why Kubernetes does not come up. This needs no API server.
 
+use std::collections::BTreeSet;
+
 use futures::future::join_all;
 use seedbed_core::domain::HostPort;
 use seedbed_diagnosis::probes::Symptom;
 
-use super::facts::Facts;
+use super::output::script_output;
 use super::{Host, Ssh};
+
+const SCRIPT: &str = include_str!("trouble.sh");
+
+script_output! {
+    /// Logs are only there for what fails.
+    struct Trouble from SCRIPT {
+        containerd_log: Vec<String> = "containerd",
+        kubelet_log: Vec<String> = "kubelet",
+        pull_log: Vec<String> = "pull",
+        /// Each line with its pod.
+        crash_logs: Vec<(String, String)> = "crash",
+        listeners: BTreeSet<String> = "listens",
+        silent_arguments: BTreeSet<String> = "silent",
+    }
+}
 
 /// A port that machines have to reach.
 pub(crate) struct Port {
@@ -32,41 +49,37 @@ pub(crate) async fn symptoms(
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let asked = hosts.iter().map(async |host| {
         let session = ssh.connected(&host.destination)?;
-        let lines = session.run(include_str!("trouble.sh"), &arguments, &[]);
-        let facts = Facts::parse(lines.await.ok()?.iter().map(String::as_str));
-        Some((host.name.as_str(), facts))
+        let lines = session.run(SCRIPT, &arguments, &[]).await.ok()?;
+        Some((host.name.as_str(), Trouble::parse(lines)))
     });
     let machines: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
     judge(&machines, ports, has_api)
 }
 
-fn judge(machines: &[(&str, Facts)], ports: &[Port], has_api: bool) -> Vec<(String, Symptom)> {
+fn judge(machines: &[(&str, Trouble)], ports: &[Port], has_api: bool) -> Vec<(String, Symptom)> {
     let should_answer = |port: &Port| match &port.machine {
         None => has_api,
-        Some(owner) => machines.iter().any(|(name, facts)| {
+        Some(owner) => machines.iter().any(|(name, trouble)| {
             // The virtual IP has the API server's port, too.
             let places = [port.at.to_string(), format!("*:{}", port.at.port)];
-            name == owner && places.iter().any(|at| facts.has("listens", at))
+            name == owner && places.iter().any(|at| trouble.listeners.contains(at))
         }),
     };
     let mut symptoms = Vec::new();
-    for (name, facts) in machines {
+    for (name, trouble) in machines {
         let mut add = |symptom| symptoms.push(((*name).to_owned(), symptom));
-        let log = |fact| facts.all(fact).map(str::to_owned).collect();
-        for unit in ["containerd", "kubelet"]
-            .into_iter()
-            .filter(|it| facts.is(it))
-        {
-            add(Symptom::Exits {
-                unit,
-                log: log(unit),
-            });
+        for (unit, log) in [
+            ("containerd", trouble.containerd_log.clone()),
+            ("kubelet", trouble.kubelet_log.clone()),
+        ] {
+            if !log.is_empty() {
+                add(Symptom::Exits { unit, log });
+            }
         }
-        if facts.is("pull") {
-            add(Symptom::CannotPull(log("pull")));
+        if !trouble.pull_log.is_empty() {
+            add(Symptom::CannotPull(trouble.pull_log.clone()));
         }
-        let crashes = facts.all("crash").filter_map(|line| line.split_once(' '));
-        let crashes: Vec<_> = crashes.filter(|_| !has_api).collect();
+        let crashes: Vec<_> = trouble.crash_logs.iter().filter(|_| !has_api).collect();
         for lines in crashes.chunk_by(|a, b| a.0 == b.0).take(8) {
             add(Symptom::Crashes {
                 pod: lines[0].0.to_owned(),
@@ -74,7 +87,8 @@ fn judge(machines: &[(&str, Facts)], ports: &[Port], has_api: bool) -> Vec<(Stri
             });
         }
         for port in ports {
-            match (port.machine.clone(), facts.has("silent", &port.argument())) {
+            let is_silent = trouble.silent_arguments.contains(&port.argument());
+            match (port.machine.clone(), is_silent) {
                 (owner, true) if should_answer(port) => add(Symptom::Blocked {
                     owner,
                     at: port.at.clone(),
@@ -104,8 +118,8 @@ mod tests {
         };
         let ports = [port(Some("b"), "10.0.0.2", 2380), port(None, "api", 6443)];
         let found = |of_b: &str, has_api| {
-            let a = Facts::parse(["@silent 10.0.0.2 2380", "@silent api 6443"]);
-            let causes = judge(&[("a", a), ("b", Facts::parse([of_b]))], &ports, has_api);
+            let a = Trouble::parse(["@silent 10.0.0.2 2380", "@silent api 6443"]);
+            let causes = judge(&[("a", a), ("b", Trouble::parse([of_b]))], &ports, has_api);
             causes.into_iter().map(|it| it.1).collect::<Vec<_>>()
         };
         let blocked = |port: &Port| {

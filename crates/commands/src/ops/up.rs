@@ -421,7 +421,7 @@ async fn is_new(site: &Site) -> Result<bool> {
     }
     let needs = Needs::default();
     let answers = deliver::ask(&site.ssh, site.servers().iter().map(|host| (host, &needs))).await?;
-    Ok(!answers.iter().any(|(_, facts)| facts.is("agent")))
+    Ok(!answers.iter().any(|(_, facts)| facts.has_agent))
 }
 
 /// Resolves the objects, whose agents get this `image`. Refuses what could not manage itself.

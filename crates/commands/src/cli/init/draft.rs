@@ -16,6 +16,7 @@ use serde_json::json;
 use super::plugin::Plugin;
 use super::routes::{self, File, Mirror};
 use super::server::Server;
+use crate::deliver::facts::Facts;
 use crate::deliver::firewall::{Rules, is_public};
 use crate::deliver::{READ_ONLY_USR, grouped};
 
@@ -172,7 +173,7 @@ impl<'a> Cluster<'a> {
         let mut machines = Vec::<Machine<'_>>::new();
         for (place, server) in serving.chain(workers) {
             let Server { destination, facts } = server;
-            if facts.is("read-only-usr") && !facts.is("kubelet") {
+            if facts.has_read_only_usr && !facts.has_kubelet {
                 return Err(format!("{destination}: {READ_ONLY_USR}"));
             }
             let others = self.others(server);
@@ -195,7 +196,7 @@ impl<'a> Cluster<'a> {
                 .clone()
                 .unwrap_or_else(|| format!("{}-{place}", self.name));
             if own.is_none() {
-                let hostname = show(facts.one("hostname").unwrap_or_default());
+                let hostname = show(&facts.hostname);
                 note(
                     destination,
                     &format!(
@@ -338,7 +339,7 @@ impl<'a> Cluster<'a> {
         // Other plugins enforce policies themselves.
         let mut has_policies =
             matches!(self.plugin, Plugin::Flannel) && !self.without.contains(&policies);
-        let lacking = self.servers().filter(|it| it.facts.is("missing-nft-queue"));
+        let lacking = self.servers().filter(|it| it.facts.lacks_nft_queue);
         let lacking = Vec::from_iter(lacking.map(|it| it.destination)).join(", ");
         if has_policies && !lacking.is_empty() {
             has_policies = false;
@@ -426,10 +427,10 @@ fn settings(
     [kubelet, config, rollout]: [&str; 3],
     files: &[File],
 ) {
-    let any = |fact| machines.iter().any(|machine| machine.server.facts.is(fact));
+    let any = |has: fn(&Facts) -> bool| machines.iter().any(|machine| has(machine.server.facts));
     let mut config = config.to_owned();
-    config.extend(any("cgroup-v1").then_some("      failCgroupV1: false\n"));
-    config.extend(any("swap").then_some("      failSwapOn: false\n"));
+    config.extend(any(|facts| facts.has_cgroup_v1).then_some("      failCgroupV1: false\n"));
+    config.extend(any(|facts| facts.has_swap).then_some("      failSwapOn: false\n"));
     let head = if config.is_empty() {
         ""
     } else {

@@ -55,8 +55,9 @@ fn owner(state: &State, servers: &[Server<'_>]) -> Owner {
     let known = Vec::from_iter(known.filter_map(|at| at.host.parse().ok()));
     let is_one = |server: &Server<'_>| match &known[..] {
         // A checkout has no kubeconfig, and that of a founding lists no servers yet.
-        [] => server.facts.is("kubernetes") || server.facts.is("founding"),
-        known => (known.iter()).any(|at| server.facts.owns(*at) || server.reached() == Some(*at)),
+        [] => server.facts.has_kubernetes || server.facts.founding_note.is_some(),
+        known => (known.iter())
+            .any(|at| server.facts.own_addresses.contains(at) || server.reached() == Some(*at)),
     };
     match servers.iter().any(is_one) {
         true => Owner::These,

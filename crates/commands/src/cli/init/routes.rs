@@ -46,7 +46,7 @@ pub(super) fn of_server(
             .trim_end_matches('/')
             .to_owned()
     };
-    let mut own = facts.all("proxy").filter(|url| !url.is_empty());
+    let mut own = facts.proxies.iter().filter(|url| !url.is_empty());
     // Not quoted: it may have a password.
     if own.any(|url| Some(bare(url)) != proxy.map(bare)) {
         warn(match proxy {
@@ -59,14 +59,15 @@ pub(super) fn of_server(
         });
     }
     let has_other_runtime = facts
-        .one("socket")
+        .runtime_sockets
+        .first()
         .is_some_and(|it| !it.contains("containerd"));
     if has_other_runtime && (proxy.is_some() || !mirrors.is_empty()) {
         warn(
             "only containerd pulls images through the proxy and the mirrors; set them in its own container runtime",
         );
     }
-    let lists = facts.all("no-proxy").filter(|_| proxy.is_some());
+    let lists = facts.no_proxy_lists.iter().filter(|_| proxy.is_some());
     let mut exempt = Vec::from_iter(lists.flat_map(|list| list.split([',', ' '])));
     exempt.retain(|entry| !entry.is_empty() && !LOCAL.contains(entry));
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".-_:/[]".contains(&byte);

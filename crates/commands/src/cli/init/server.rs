@@ -20,7 +20,7 @@ pub(super) struct Server<'a> {
 impl Server<'_> {
     /// Its hostname, if that can be the name of a machine.
     pub(super) fn name(&self) -> Option<String> {
-        let name = self.facts.one("hostname")?.to_ascii_lowercase();
+        let name = self.facts.hostname.to_ascii_lowercase();
         let is_taken = name.starts_with("localhost")
             || RESERVED_MACHINE_NAMES.contains(&&*name)
             || RESERVED_MACHINE_ENDS.iter().any(|end| name.ends_with(end));
@@ -28,13 +28,12 @@ impl Server<'_> {
     }
 
     pub(super) fn networks(&self) -> impl Iterator<Item = IpNet> {
-        self.facts.addresses().map(|(own, _)| own)
+        self.facts.networks()
     }
 
     /// Its routes, but for a VPN's halves of the default route, which say nothing about what is in use.
     pub(super) fn routes(&self) -> impl Iterator<Item = IpNet> {
-        let routes = self.facts.all("route");
-        let routes = routes.filter_map(|route| route.parse::<IpNet>().ok());
+        let routes = self.facts.routes.iter().copied();
         routes.filter(|route| route.prefix_len() >= 8)
     }
 
@@ -54,7 +53,7 @@ impl Server<'_> {
 
     /// Where this computer reaches it, if that is not its `address` in the cluster. A name may stand for its public address.
     pub(super) fn external_address(&self, address: IpAddr) -> Option<IpAddr> {
-        let public = || self.facts.number("source").filter(|it| is_public(*it));
+        let public = || self.facts.default_route_source.filter(|it| is_public(*it));
         let external = self.reached().or_else(public)?;
         (external != address && !external.is_loopback()).then_some(external)
     }
@@ -68,7 +67,6 @@ impl Server<'_> {
         network: Option<IpNet>,
         beside: Option<IpAddr>,
     ) -> Vec<IpNet> {
-        let source: Option<IpAddr> = self.facts.number("source");
         let theirs = || {
             others
                 .iter()
@@ -93,7 +91,7 @@ impl Server<'_> {
                 shared == 0 || is_public(own.addr()),
                 Reverse(shared),
                 Some(own.addr()) != self.reached(),
-                Some(own.addr()) != source,
+                Some(own.addr()) != self.facts.default_route_source,
                 Reverse(network.prefix_len()),
             )
         });
@@ -116,30 +114,28 @@ impl Server<'_> {
 
     /// What the user may not expect of it.
     pub(super) fn remarks(&self) -> impl Iterator<Item = String> {
-        let mut sockets = self.facts.all("socket").map(show);
+        let mut sockets = self.facts.runtime_sockets.iter().map(|path| show(path));
         let runtimes = sockets.next().zip(sockets.next());
         let runtimes = runtimes.map(|(first, second)| {
             format!("has two container runtimes, and gets {first}; for {second}, set criSocket")
         });
         runtimes.into_iter().chain(
             self.facts
-                .is("kubernetes")
+                .has_kubernetes
                 .then(|| "warning: it is in a cluster already".to_owned()),
         )
     }
 
     /// The fields that kubeadm would find out on the machine.
     pub(super) fn detected(&self, serves: bool) -> Vec<(&'static str, Value)> {
-        let socket = self
-            .facts
-            .one("socket")
-            .map(|path| format!("unix://{path}"));
+        let socket = self.facts.runtime_sockets.first();
+        let socket = socket.map(|path| format!("unix://{path}"));
         let socket = socket.filter(|socket| socket != CRI_SOCKET);
         let resolv_conf = self
             .facts
-            .is("resolved")
+            .runs_resolved
             .then_some("/run/systemd/resolve/resolv.conf");
-        let folders: Vec<&str> = self.facts.all("ca-directory").take(16).collect();
+        let folders = Vec::from_iter(self.facts.ca_directories.iter().take(16));
         let fields = [
             ("criSocket", json!(socket)),
             ("resolvConf", json!(resolv_conf)),

@@ -38,7 +38,7 @@ fn with_probe<T>(needs: &Needs, facts: &[&str], work: impl FnOnce(&Probe<'_>) ->
 }
 
 fn findings(said: [&[&str]; 3]) -> Vec<String> {
-    let found = said.map(|lines| Facts::parse(lines.iter().copied()));
+    let found = said.map(Reachability::parse);
     let findings = with_probe(&Needs::default(), &[], |probe| probe.judge(&found));
     findings
         .iter()

@@ -152,7 +152,7 @@ impl<'a> Draft<'a> {
     fn pools(&mut self, stored: &Stored) {
         let mut by_version = BTreeMap::<_, Vec<_>>::new();
         for found in self.machines.iter().filter(|found| !found.serves()) {
-            let version = found.facts.one("kubelet").unwrap_or_default();
+            let version = found.facts.kubelet_version.as_deref().unwrap_or_default();
             by_version
                 .entry(version)
                 .or_default()

@@ -5,13 +5,35 @@ use std::collections::{BTreeMap, BTreeSet};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use seedbed_core::crd::Arg;
-use seedbed_core::domain::{HostPort, elements, is_absolute_path, is_below};
+use seedbed_core::domain::{ClusterId, HostPort, elements, is_absolute_path, is_below};
 use seedbed_core::machine::{KUBELET_CONFIG, KUBELET_FLAGS, MachinePod, NodeFile, STATIC_PODS};
 use seedbed_core::manifests::read_by;
 use serde_json::Value;
 
 use super::meaning::{self, value_of};
-use crate::deliver::facts::Facts;
+use crate::deliver::output::script_output;
+
+pub(super) const READ: &str = include_str!("read.sh");
+pub(super) const LOOK: &str = concat!(include_str!("look.sh"), include_str!("read.sh"));
+
+script_output! {
+    /// What the files of a machine do not show.
+    pub(super) struct KubeadmHost from LOOK {
+        hostname: String = "hostname",
+        architecture: String = "architecture",
+        glibc: String = "glibc",
+        programs: BTreeSet<String> = "program",
+        has_systemd: bool = "systemd",
+        other_distribution: Option<String> = "distribution",
+        kubelet_version: Option<String> = "kubelet",
+        file_count: Option<usize> = "files",
+        kubelet_certificate_base64: String = "kubelet-certificate",
+        kubelet_setting_files: Vec<String> = "setting",
+        cluster_id: Option<ClusterId> = "cluster",
+        members_json: String = "members",
+        etcd_error: Option<String> = "unasked",
+    }
+}
 
 /// Folders that kubeadm mounts if the machine has them.
 pub(super) const CA_FOLDERS: [&str; 5] = [
@@ -29,7 +51,7 @@ pub struct Found {
     pub name: String,
     /// For `ssh`.
     pub(super) destination: String,
-    pub(super) facts: Facts,
+    pub(super) facts: KubeadmHost,
     pub(super) files: BTreeMap<String, NodeFile>,
 }
 
@@ -38,7 +60,7 @@ impl Found {
     pub fn new(destination: &str, lines: &[String]) -> Result<Self, &'static str> {
         let mut found = Self {
             destination: destination.to_owned(),
-            facts: Facts::parse(lines.iter().map(String::as_str)),
+            facts: KubeadmHost::parse(lines),
             ..Self::default()
         };
         found.add(lines)?;
@@ -73,8 +95,7 @@ impl Found {
     }
 
     pub(super) fn hostname(&self) -> String {
-        let said = self.facts.one("hostname").unwrap_or_default();
-        said.to_ascii_lowercase()
+        self.facts.hostname.to_ascii_lowercase()
     }
 
     /// Empty if there is no such file.
@@ -105,8 +126,8 @@ impl Found {
 
     /// In PEM, without its key.
     pub(super) fn kubelet_certificate(&self) -> Vec<u8> {
-        let said = self.facts.one("kubelet-certificate").unwrap_or_default();
-        STANDARD.decode(said).unwrap_or_default()
+        let encoded = &self.facts.kubelet_certificate_base64;
+        STANDARD.decode(encoded).unwrap_or_default()
     }
 
     /// kubeadm's `certificatesDir`.

@@ -126,12 +126,12 @@ fn not_of_kubeadm(found: &Found) -> Option<String> {
         drop_in,
     ];
     let most = Bound::MachineSpecFiles.limit() - OWN_FILES;
-    Some(if let Some(other) = facts.one("distribution") {
+    Some(if let Some(other) = &facts.other_distribution {
         format!(
             "runs {}; only clusters of kubeadm can be adopted",
             show(other)
         )
-    } else if let Some(files) = facts.number::<usize>("files").filter(|it| *it > most) {
+    } else if let Some(files) = facts.file_count.filter(|it| *it > most) {
         format!(
             "has {files} files in /etc/kubernetes, where an agent reads {most}; move others away, such as kubeadm's backups in tmp"
         )
@@ -139,7 +139,7 @@ fn not_of_kubeadm(found: &Found) -> Option<String> {
         format!(
             "has no {path}, which kubeadm and its packages leave; only such clusters can be adopted, not those of kubespray"
         )
-    } else if !facts.is("systemd") || !facts.is("kubelet") {
+    } else if !facts.has_systemd || facts.kubelet_version.is_none() {
         "has no /usr/bin/kubelet that systemd runs; install it there, as the Kubernetes packages do"
             .to_owned()
     } else {
@@ -175,7 +175,7 @@ fn unlike(found: &Found, first: &Found) -> Option<String> {
     let pods = MachinePod::ALL[1..]
         .iter()
         .map(|pod| (pod.name(), found.pod(*pod).image().1.to_owned()));
-    let kubelet = ("the kubelet", found.facts.one("kubelet")?.to_owned());
+    let kubelet = ("the kubelet", found.facts.kubelet_version.clone()?);
     let (what, other) = pods
         .chain([kubelet])
         .find(|(_, own)| found.serves() && own != version)?;
@@ -233,12 +233,9 @@ pub(super) fn members(
 ) -> std::result::Result<Members, String> {
     let mut agreed = None;
     for found in machines.iter().filter(|found| found.serves()) {
-        let listed = found
-            .facts
-            .one("members")
-            .and_then(|text| serde_json::from_str::<Vec<Listed>>(text).ok());
-        let (id, mut listed) = found.facts.number::<ClusterId>("cluster").zip(listed).ok_or_else(|| {
-            let why = found.facts.one("unasked").unwrap_or("no answer");
+        let listed = serde_json::from_str::<Vec<Listed>>(&found.facts.members_json).ok();
+        let (id, mut listed) = found.facts.cluster_id.zip(listed).ok_or_else(|| {
+            let why = found.facts.etcd_error.as_deref().unwrap_or("no answer");
             format!("the member on {} cannot be asked ({why}); install curl there, and see that etcd runs", found.name)
         })?;
         listed.sort();
@@ -278,7 +275,7 @@ pub(super) fn members(
 /// Compares the Nodes of the cluster with the machines.
 pub(super) fn of_inventory(nodes: &[Node], machines: &[Found], findings: &mut Findings) {
     for found in machines {
-        let installed = found.facts.one("kubelet").unwrap_or_default();
+        let installed = found.facts.kubelet_version.as_deref().unwrap_or_default();
         match nodes
             .iter()
             .find(|node| node.name_any() == found.name)

@@ -320,7 +320,8 @@ impl Compared<'_> {
             .filter(is_read)
             .chain(found.other_pods());
         let read = read.filter(is_other).map(|file| &*file.path);
-        for path in read.chain(found.facts.all("setting").take(16)) {
+        let settings = found.facts.kubelet_setting_files.iter().take(16);
+        for path in read.chain(settings.map(String::as_str)) {
             let text = format!(
                 "{path} stays as it is, but is not in the manifest: bring it to new machines yourself"
             );

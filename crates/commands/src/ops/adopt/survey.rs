@@ -12,16 +12,13 @@ use seedbed_core::domain::{shell_word, show};
 use seedbed_core::machine::{KUBELET_FILES, NodeFile};
 
 use super::api::{self, Workload};
-use super::found::Found;
+use super::found::{Found, LOOK, READ};
 use super::meaning::PACKAGED_DROP_IN;
 use super::{Look, Result, obstacles};
 use crate::deliver::{Host, Session, Ssh};
 use crate::ops::inventory::Inventory;
 use crate::ops::manifest::Manifest;
 use crate::ops::{connect, told};
-
-const READ: &str = include_str!("read.sh");
-const LOOK: &str = concat!(include_str!("look.sh"), include_str!("read.sh"));
 
 /// Machines that are read, or written to, at the same time.
 pub(super) const AT_ONCE: usize = 16;

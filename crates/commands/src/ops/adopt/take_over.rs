@@ -168,7 +168,10 @@ async fn confirmed(
             review.findings.obstacle(&found.name, text);
         }
         for found in &survey.machines {
-            if let Some(why) = program.and_then(|it| it.unfit_for(&found.facts, false)) {
+            let (facts, has_ctr) = (&found.facts, found.facts.programs.contains("ctr"));
+            if let Some(program) = program
+                && let Some(why) = program.unfit_for(&facts.architecture, &facts.glibc, has_ctr)
+            {
                 let text = format!("{why}. An image in a registry also needs --seed");
                 review.findings.obstacle(&found.name, text);
             }
@@ -226,7 +229,7 @@ async fn install(
     let cluster = Cluster::reach(review.control_plane(), &access, ssh, &hosts).await?;
     let operator = Operator::new(review.control_plane(), &manifest.control_planes[0], program);
     if operator.installed(&cluster).await? == Installed::Outdated {
-        deliver::bring_image_if(ssh, &hosts, program, "kubernetes").await?;
+        deliver::bring_image_if(ssh, &hosts, program, |facts| facts.has_kubernetes).await?;
         operator.prepare(&cluster, state).await?;
         operator.install(&cluster).await?;
     }

@@ -17,10 +17,9 @@ use serde_json::{Value, json};
 
 use super::api::Stored;
 use super::draft::Draft;
-use super::found::Found;
+use super::found::{Found, KubeadmHost};
 use super::obstacles;
 use super::review::{self, Review};
-use crate::deliver::facts::Facts;
 use crate::minimal;
 
 const PKI: &str = "/etc/kubernetes/pki";
@@ -231,7 +230,7 @@ fn workers_get_a_pool_for_each_version_and_keep_their_settings() {
         let is_of_worker = |path: &str| path.contains("/kubelet") || path.ends_with("pki/ca.crt");
         worker.files.retain(|path, _| is_of_worker(path));
         let facts = format!("@hostname {name}\n@systemd yes\n@kubelet {version}");
-        (worker.name, worker.facts) = (name.to_owned(), Facts::parse(facts.lines()));
+        (worker.name, worker.facts) = (name.to_owned(), KubeadmHost::parse(facts.lines()));
         let flags = format!("=\"--register-with-taints={name}=a:NoExecute --max-pods=50 ");
         edit(&mut worker, KUBELET_FLAGS, "=\"", &flags);
         machines.push(worker);
@@ -286,23 +285,18 @@ fn old_certificates_are_announced() {
 
 #[test]
 fn each_obstacle_is_named() {
-    fn says(found: &mut Found, more: &str) {
-        let usual = ["hostname", "systemd", "kubelet", "cluster", "members"];
-        let usual = usual.map(|name| format!("@{name} {}", found.facts.one(name).unwrap()));
-        found.facts = Facts::parse(more.lines().chain(usual.iter().map(String::as_str)));
-    }
     fn members(all: &mut [Found], from: &str, to: &str) {
-        let listed = all[0].facts.one("members").unwrap().replacen(from, to, 1);
-        all.iter_mut()
-            .for_each(|found| says(found, &format!("@members {listed}")));
+        for found in all {
+            found.facts.members_json = found.facts.members_json.replacen(from, to, 1);
+        }
     }
     type Change = fn(&mut Vec<Found>);
     let cases: [(&str, Change); 12] = [
         ("cp-2: runs \"k3s\"", |all| {
-            says(&mut all[1], "@distribution k3s")
+            all[1].facts.other_distribution = Some("k3s".to_owned())
         }),
         ("cp-3: versions are mixed: the kubelet", |all| {
-            says(&mut all[2], "@kubelet v1.36.1")
+            all[2].facts.kubelet_version = Some("v1.36.1".to_owned())
         }),
         ("upgrade it with kubeadm to v1.34 first", |all| {
             edit(
@@ -329,7 +323,7 @@ fn each_obstacle_is_named() {
             members(all, "[", "[{\"id\":9,\"peerURLs\":[]},")
         }),
         ("cp-2 knows other members", |all| {
-            says(&mut all[1], "@cluster c2")
+            all[1].facts.cluster_id = "c2".parse().ok()
         }),
         ("may run /etc/kubernetes/manifests/etcd.bak", |all| {
             write(

@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use seedbed_core::crd::RestorePlan;
-use seedbed_core::domain::{ClusterId, rfc3339, sha256_hex};
+use seedbed_core::domain::{rfc3339, sha256_hex};
 use seedbed_core::machine::keys::is_ahead;
 use seedbed_core::machine::programs::numbers;
 use seedbed_core::pki::inventory::OperatorIdentity;
@@ -43,7 +43,7 @@ pub(super) async fn resume(rescue: &Rescue<'_>, journal: &mut Journal) -> Result
     let new = approved.ids().ok().map(|ids| ids.0);
     let has_failed_since = survey
         .own_servers()
-        .any(|facts| new.is_some() && facts.number::<ClusterId>("cluster") == new)
+        .any(|facts| new.is_some() && facts.cluster_id == new)
         && !survey.could_have_quorum();
     let resume = match has_failed_since {
         true => Resume::Replace,

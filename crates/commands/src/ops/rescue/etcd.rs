@@ -207,9 +207,7 @@ pub(super) async fn plan(rescue: &Rescue<'_>, source: Option<&Source>) -> Result
     let mut plan = Waiter::new(&site.context, site.name(), TIMEOUT)
         .until(propose)
         .await?;
-    let cluster_id = survey
-        .own_servers()
-        .find_map(|facts| facts.number::<ClusterId>("cluster"));
+    let cluster_id = survey.own_servers().find_map(|facts| facts.cluster_id);
     plan.old_cluster_id = cluster_id.map(|id| id.to_string()).unwrap_or_default();
     let founder = plan::founder(&plan).ok_or("the plan has no founder")?;
     let member = first_member(&plan, founder);
@@ -246,7 +244,7 @@ fn first_member(plan: &RestorePlan, founder: &RestoreMachine) -> String {
 fn old_members(rescue: &Rescue<'_>, tunnels: &Tunnels<'_>) -> Vec<Seen> {
     let listed = rescue.survey.members();
     let answering = rescue.survey.servers().filter_map(|machine| {
-        let member = machine.facts()?.one("member").map(str::to_owned);
+        let member = machine.facts()?.member_name.clone();
         Some(Seen {
             has_started: member.is_some(),
             is_on: !machine.is_blank(),
@@ -289,7 +287,7 @@ fn check_release(
         .survey
         .servers()
         .find(|one| one.host.name == founder.name);
-    match machine.and_then(|one| one.own()?.one("etcd")) {
+    match machine.and_then(|one| one.own()?.etcd_tag.as_deref()) {
         Some(runs) if etcd_minor(runs).is_some_and(|runs| Some(runs) < etcd_minor(made_by)) => {
             Err(format!(
                 "the backup is of etcd {made_by}, which the older etcd on {} cannot read; choose an older backup",

@@ -9,8 +9,8 @@ use seedbed_core::pki::valid_until;
 use seedbed_diagnosis::probes::{Outage, Server};
 use serde::Serialize;
 
-use super::survey::{Machine, State, Survey};
-use crate::deliver::facts::Facts;
+use super::survey::{Inspection, Machine, State, Survey};
+use crate::deliver::facts::ListeningPort;
 
 /// A clock that is off by more makes new certificates look invalid.
 const SKEW_SECONDS: u64 = 30;
@@ -28,8 +28,8 @@ impl Survey {
     pub(super) fn outage(&self) -> Outage {
         let server = |machine: &Machine| match &machine.state {
             State::Own(facts) => Server::Own {
-                has_data: facts.is("data"),
-                runs_kubelet: facts.is("kubelet-runs"),
+                has_data: facts.has_data,
+                runs_kubelet: facts.runs_kubelet,
             },
             State::Blank(_) => Server::Blank,
             State::Foreign => Server::Foreign,
@@ -74,17 +74,15 @@ fn described(machine: &Machine, survey: &Survey) -> String {
     };
     let runs = |what: &str, runs: bool| format!("{what} {}", if runs { "runs" } else { "is down" });
     let mut parts = vec![
-        runs("kubelet", facts.is("kubelet-runs")),
+        runs("kubelet", facts.runs_kubelet),
         runs(
             "agent",
-            facts.has("port", &format!("{:04X}", survey.agent_port)),
+            facts.ports.contains(&ListeningPort(survey.agent_port)),
         ),
     ];
-    parts.extend(
-        facts
-            .one("member")
-            .map(|_| format!("etcd {}", member(facts))),
-    );
+    if facts.member_name.is_some() {
+        parts.push(format!("etcd {}", member(facts)));
+    }
     let ends = machine
         .certificates()
         .into_values()
@@ -96,14 +94,15 @@ fn described(machine: &Machine, survey: &Survey) -> String {
     );
     parts.extend(
         facts
-            .number::<u64>("free")
+            .free_kib
             .map(|free| format!("{} free", size_in_words(free.saturating_mul(1024)))),
     );
     parts.join(", ")
 }
 
-fn member(facts: &Facts) -> &'static str {
-    match (facts.is("quorum"), facts.is("members"), facts.is("data")) {
+fn member(facts: &Inspection) -> &'static str {
+    let answers = facts.members_json.is_some();
+    match (facts.has_quorum, answers, facts.has_data) {
         (true, ..) => "is healthy",
         (_, true, _) => "has no quorum",
         (_, _, true) => "is down with its data",
@@ -158,7 +157,7 @@ mod tests {
     #[test]
     fn only_members_that_are_gone_lead_to_a_restore() {
         let off = || State::Unreachable(String::new());
-        let blank = || State::Blank(Facts::default());
+        let blank = || State::Blank(Inspection::default());
         let (healthy, alone) = (
             || own(&["@data yes", LIST, "@quorum yes"]),
             || own(&["@data yes", LIST]),

@@ -5,17 +5,46 @@ use std::net::IpAddr;
 
 use futures::future::join_all;
 use jiff::Timestamp;
-use seedbed_core::domain::show;
+use seedbed_core::domain::{ClusterId, KubeVersion, show};
 use seedbed_core::membership::quorum;
 use seedbed_core::pki::share_a_key;
 use seedbed_core::pki::{certificates_in_der, common_name, is_issued_by, valid_until};
 use serde::Deserialize;
 
 use super::journal::{self, Journal};
-use crate::deliver::facts::{Facts, gather};
+use crate::deliver::facts::{ListeningPort, skew};
+use crate::deliver::output::script_output;
 use crate::deliver::{Host, SshError};
 use crate::ops::Result;
 use crate::ops::site::Site;
+
+const SCRIPT: &str = include_str!("survey.sh");
+
+script_output! {
+    /// What one machine has, and what runs there.
+    pub(super) struct Inspection from SCRIPT {
+        time: Option<i64> = "time",
+        /// See [`skew`].
+        skew: i64,
+        own_addresses: Vec<IpAddr> = "own",
+        free_kib: Option<u64> = "free",
+        ports: Vec<ListeningPort> = "port",
+        journal_lines: Vec<String> = "journal",
+        ca_lines: Vec<String> = "ca",
+        runs_kubelet: bool = "kubelet-runs",
+        kubelet: Option<KubeVersion> = "kubelet",
+        /// Each with the path of its file.
+        certificate_lines: Vec<(String, String)> = "certificate",
+        member_name: Option<String> = "member",
+        has_data: bool = "data",
+        api_server: Option<KubeVersion> = "api-server",
+        etcd_tag: Option<String> = "etcd",
+        cluster_id: Option<ClusterId> = "cluster",
+        /// `None`: its member does not answer.
+        members_json: Option<String> = "members",
+        has_quorum: bool = "quorum",
+    }
+}
 
 #[derive(Clone)]
 pub(super) struct Survey {
@@ -38,9 +67,9 @@ pub(super) struct Machine {
 #[derive(Clone)]
 pub(super) enum State {
     /// It runs this cluster.
-    Own(Facts),
+    Own(Inspection),
     /// It runs none.
-    Blank(Facts),
+    Blank(Inspection),
     Foreign,
     /// Has the reason.
     Unreachable(String),
@@ -120,15 +149,15 @@ impl Survey {
     }
 
     /// The facts of those that run this cluster.
-    pub(super) fn own_servers(&self) -> impl Iterator<Item = &Facts> + Clone {
+    pub(super) fn own_servers(&self) -> impl Iterator<Item = &Inspection> + Clone {
         self.servers().filter_map(Machine::own)
     }
 
     /// The members that any running one knows. Learners that have not started have no name.
     pub(super) fn members(&self) -> Vec<Member> {
-        let lists = self
-            .own_servers()
-            .filter_map(|facts| serde_json::from_str::<Vec<Member>>(facts.one("members")?).ok());
+        let lists = self.own_servers().filter_map(|facts| {
+            serde_json::from_str::<Vec<Member>>(facts.members_json.as_ref()?).ok()
+        });
         let by_address: BTreeMap<_, _> = lists
             .flatten()
             .map(|member| (member.address(), member))
@@ -146,17 +175,17 @@ impl Survey {
     }
 
     pub(super) fn has_quorum(&self) -> bool {
-        self.own_servers().any(|facts| facts.is("quorum"))
+        self.own_servers().any(|facts| facts.has_quorum)
     }
 
     pub(super) fn could_have_quorum(&self) -> bool {
-        self.own_servers().filter(|facts| facts.is("data")).count() >= self.quorum()
+        self.own_servers().filter(|facts| facts.has_data).count() >= self.quorum()
     }
 
     /// Whether enough members run, with or without contact.
     pub(super) fn runs_enough_members(&self) -> bool {
         self.own_servers()
-            .filter(|facts| facts.is("members"))
+            .filter(|facts| facts.members_json.is_some())
             .count()
             >= self.quorum()
     }
@@ -172,12 +201,8 @@ impl Survey {
     /// Refuses if somebody else is restoring the cluster.
     pub(super) fn check_turn(&self, own: &Journal) -> Result<(), String> {
         self.servers().try_for_each(|machine| {
-            let text: String = machine
-                .facts()
-                .into_iter()
-                .flat_map(|facts| facts.all("journal"))
-                .collect();
-            own.check_turn(&machine.host, &text)
+            let text = machine.facts().map(|facts| facts.journal_lines.concat());
+            own.check_turn(&machine.host, &text.unwrap_or_default())
         })
     }
 }
@@ -198,15 +223,19 @@ async fn state(site: &Site, host: &Host, ca_pem: &str) -> Result<State> {
         &in_urls,
         journal::ON_MACHINES,
     ];
-    let facts = gather(&session, include_str!("survey.sh"), &arguments).await?;
-    if let Some(address) = host.address.filter(|address| !facts.owns(*address)) {
+    let before = session.context.clock.now();
+    let mut facts = Inspection::parse(session.run(SCRIPT, &arguments, &[]).await?);
+    facts.skew = skew(facts.time, before, session.context.clock.now());
+    if let Some(address) = host.address
+        && !facts.own_addresses.contains(&address)
+    {
         return Err(format!(
             "{} does not have the address {address}; correct the manifest",
             host.destination
         )
         .into());
     }
-    let ca = facts.all("ca").collect::<Vec<_>>().join("\n");
+    let ca = facts.ca_lines.join("\n");
     Ok(match ca.is_empty() {
         true => State::Blank(facts),
         false if share_a_key(&ca, ca_pem) => State::Own(facts),
@@ -215,7 +244,7 @@ async fn state(site: &Site, host: &Host, ca_pem: &str) -> Result<State> {
 }
 
 impl Machine {
-    pub(super) fn own(&self) -> Option<&Facts> {
+    pub(super) fn own(&self) -> Option<&Inspection> {
         match &self.state {
             State::Own(facts) => Some(facts),
             _ => None,
@@ -223,7 +252,7 @@ impl Machine {
     }
 
     /// Those of a machine that runs this cluster, or can.
-    pub(super) fn facts(&self) -> Option<&Facts> {
+    pub(super) fn facts(&self) -> Option<&Inspection> {
         match &self.state {
             State::Own(facts) | State::Blank(facts) => Some(facts),
             _ => None,
@@ -246,11 +275,8 @@ impl Machine {
     /// found others.
     pub(super) fn certificates(&self) -> BTreeMap<&str, String> {
         let mut all = BTreeMap::<&str, String>::new();
-        let lines = self
-            .own()
-            .into_iter()
-            .flat_map(|facts| facts.all("certificate"));
-        for (path, line) in lines.filter_map(|line| line.split_once(' ')) {
+        let lines = self.own().map(|own| &own.certificate_lines);
+        for (path, line) in lines.into_iter().flatten() {
             all.entry(path).or_default().extend([line, "\n"]);
         }
         let names =
@@ -284,7 +310,7 @@ pub(super) mod tests {
     use super::*;
 
     pub fn own(lines: &[&str]) -> State {
-        State::Own(Facts::parse(lines.iter().copied()))
+        State::Own(Inspection::parse(lines))
     }
 
     pub fn survey(states: [State; 3]) -> Survey {

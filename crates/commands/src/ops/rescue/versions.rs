@@ -9,14 +9,9 @@ use super::survey::Survey;
 /// Raises the versions in the spec and in the status of `object` to those of the machines.
 pub(super) fn raise(object: &mut ControlPlane, survey: &Survey) {
     let wanted = object.spec.version.parse::<KubeVersion>().ok();
-    let servers = survey
-        .own_servers()
-        .filter_map(|facts| KubeVersion::reported(facts.one("api-server")?));
+    let servers = survey.own_servers().filter_map(|facts| facts.api_server);
     // No kubelet is ahead of an API server. A worker may claim anything, so it counts only as far as the manifest goes.
-    let workers = survey
-        .machines
-        .iter()
-        .filter_map(|one| KubeVersion::reported(one.own()?.one("kubelet")?));
+    let workers = survey.machines.iter().filter_map(|one| one.own()?.kubelet);
     let workers = workers.filter(|runs| Some(*runs) <= wanted).max();
     let (oldest, newest) = (
         servers.clone().min().max(workers),
@@ -36,7 +31,9 @@ pub(super) fn raise(object: &mut ControlPlane, survey: &Survey) {
     at_least(&mut published.version, newest);
     at_least(&mut object.spec.version, published.version.parse().ok());
     if let Some(tag) = &mut published.etcd_image_tag {
-        let tags = survey.own_servers().filter_map(|facts| facts.one("etcd"));
+        let tags = survey
+            .own_servers()
+            .filter_map(|facts| facts.etcd_tag.as_deref());
         *tag = tags.fold(tag.as_str(), newer_etcd).to_owned();
     }
 }

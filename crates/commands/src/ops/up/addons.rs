@@ -25,8 +25,7 @@ pub(super) async fn check_kernels(
     site.ssh.connect_all(hosts.iter().copied()).await;
     hosts.retain(|host| site.ssh.connected(&host.destination).is_some());
     let answers = deliver::ask(&site.ssh, hosts.iter().map(|host| (*host, &needs))).await?;
-    let lacking =
-        (hosts.iter().zip(&answers)).filter(|(_, (_, facts))| facts.is("missing-nft-queue"));
+    let lacking = (hosts.iter().zip(&answers)).filter(|(_, (_, facts))| facts.lacks_nft_queue);
     let names = Vec::from_iter(lacking.map(|(host, _)| &*host.name)).join(", ");
     if names.is_empty() {
         return Ok(());

@@ -37,12 +37,10 @@ impl<'a> Attempt<'a> {
         let answers = deliver::ask(&site.ssh, hosts.clone().map(|host| (host, &needs))).await?;
         let identity = &needs.identity;
         let ours = hosts.zip(answers).filter_map(|(host, (session, facts))| {
-            let noted = facts
-                .one("founding")
-                .and_then(|note| note.strip_prefix(&identity.sha256));
-            let is_ours = facts
-                .one("identity")
-                .map_or(noted.is_some(), |found| found == identity.sha256);
+            let note = facts.founding_note.as_ref();
+            let noted = note.and_then(|note| note.strip_prefix(&identity.sha256));
+            let is_ours =
+                (facts.identity).map_or(noted.is_some(), |found| found == identity.sha256);
             is_ours.then(|| (host, session, noted.map(|hash| hash.trim().to_owned())))
         });
         Ok(Self {

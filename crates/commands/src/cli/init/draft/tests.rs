@@ -6,7 +6,6 @@ use seedbed_core::workload::addon;
 
 use super::*;
 use crate::cli::{manifest, objects};
-use crate::deliver::facts::Facts;
 use crate::ops::manifest::Manifest;
 
 /// The manifest and the notes for servers with these facts, all reached as `ubuntu@host`. The last one is a worker.
