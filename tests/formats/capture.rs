@@ -48,6 +48,8 @@ fn capture() -> Result<()> {
         saved::capture_state_directory(format, &built.join("seedbed"), &folder)?;
     }
 
+    // The stage has no network to build it.
+    build::program(Component::Etcd, "etcd")?;
     let stage = SeedStage::joinable("capture", false)?;
     let mut definitions = stage.seed.kubectl()?;
     definitions.args(["apply", "--server-side", "--force-conflicts", "-f"]);
