@@ -184,10 +184,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rotation_of_format_4_can_be_finished() {
+    fn the_rotations_of_earlier_formats_can_be_finished() {
+        [4, 5].into_iter().for_each(finish_rotation);
+    }
+
+    fn finish_rotation(format: u8) {
         let read = |file: &str| -> Value {
             serde_json::from_slice(
-                &std::fs::read(format!("tests/formats/4/unfinished/{file}")).unwrap(),
+                &std::fs::read(format!("../../tests/formats/{format}/unfinished/{file}")).unwrap(),
             )
             .unwrap()
         };

@@ -205,9 +205,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_journal_of_format_4_opens_whole() {
-        let state = State::at(Some("tests/formats/4/unfinished".into()), "prod");
-        let journal = Journal::open(&state, Timestamp::UNIX_EPOCH).unwrap();
+    fn the_journals_of_earlier_formats_open_whole() {
+        let journal = open_whole(4);
         let name = journal.restore.as_ref().and_then(Approved::backup);
         let resumed = |backup, hours| {
             journal.resume(backup, journal.begun + SignedDuration::from_hours(hours))
@@ -216,8 +215,23 @@ mod tests {
         assert_eq!(resumed(name, 48), Resume::Replace);
         assert_eq!(resumed(Some("another"), 1), Resume::Replace);
         assert_eq!(resumed(None, 1), Resume::Ask);
+        // This one says that its restore has not stopped anything yet.
+        let journal = open_whole(5);
+        assert_eq!(
+            journal.resume(Some("latest"), journal.begun),
+            Resume::PlanAgain
+        );
+    }
+
+    fn open_whole(format: u8) -> Journal {
+        let state = State::at(
+            Some(format!("../../tests/formats/{format}/unfinished").into()),
+            "prod",
+        );
+        let journal = Journal::open(&state, Timestamp::UNIX_EPOCH).unwrap();
         let stored: serde_json::Value =
             json_text::from_slice(&fs::read(state.file(FILE)).unwrap()).unwrap();
         assert_json_diff::assert_json_include!(actual: serde_json::json!(journal), expected: stored);
+        journal
     }
 }
