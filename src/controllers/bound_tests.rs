@@ -7,14 +7,13 @@ use seedbed_core::bounds::Bound;
 fn every_bound_holds_at_its_edge_and_above() {
     Bound::ReconcileMilliseconds
         .assert_holds(|size| is_waited_for(size, crate::run::tests::endless()));
-    Bound::AnnouncementBytes
-        .assert_holds(|size| crate::etcd_cluster::plan_tests::announcement_is_read(size));
-    Bound::LedgerBytes.assert_holds(|size| crate::etcd_cluster::ledger_is_read(size));
+    Bound::AnnouncementBytes.assert_holds(crate::etcd_cluster::plan_tests::announcement_is_read);
+    Bound::LedgerBytes.assert_holds(crate::etcd_cluster::ledger_is_read);
     Bound::LabelledSecrets.assert_holds(|size| {
         let next = Some("more".to_owned());
         crate::owned_secrets::next_page(next, size - 1, "a=b").is_ok()
     });
-    Bound::IndexedBytes.assert_holds(|size| crate::secret_index::tests::are_indexed(size));
+    Bound::IndexedBytes.assert_holds(crate::secret_index::tests::are_indexed);
     Bound::PoolUserDataBytes.assert_holds(|size| {
         let halves = [size / 2, size - size / 2];
         let mut left = Some(Bound::PoolUserDataBytes.limit());
@@ -42,6 +41,6 @@ fn every_bound_holds_at_its_edge_and_above() {
         admitted.len() == size && admitted.contains_key(&format!("n-{}", size - 1))
     });
     Bound::NodesByName.assert_holds(|size| crate::node_pool::asked_by_name(size) == size);
-    Bound::WorkersTextBytes.assert_holds(|size| crate::node_pool::is_drift_named(size));
+    Bound::WorkersTextBytes.assert_holds(crate::node_pool::is_drift_named);
     Bound::Keyspaces.assert_holds(|size| crate::etcd_cluster::recorded_of(size) == size);
 }

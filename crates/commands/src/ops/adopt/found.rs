@@ -11,6 +11,7 @@ use seedbed_core::manifests::read_by;
 use serde_json::Value;
 
 use super::meaning::{self, value_of};
+use crate::deliver::Program;
 use crate::deliver::output::script_output;
 
 pub(super) const READ: &str = include_str!("read.sh");
@@ -56,6 +57,16 @@ pub struct Found {
 }
 
 impl Found {
+    /// Why the machine cannot get the image of this binary.
+    pub(super) fn unfit_for(&self, program: &Program) -> Option<String> {
+        let host = &self.facts;
+        program.unfit_for(
+            &host.architecture,
+            &host.glibc,
+            host.programs.contains("ctr"),
+        )
+    }
+
     /// Reads the output of both scripts.
     pub fn new(destination: &str, lines: &[String]) -> Result<Self, &'static str> {
         let mut found = Self {

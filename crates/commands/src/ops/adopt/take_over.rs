@@ -168,10 +168,7 @@ async fn confirmed(
             review.findings.obstacle(&found.name, text);
         }
         for found in &survey.machines {
-            let (facts, has_ctr) = (&found.facts, found.facts.programs.contains("ctr"));
-            if let Some(program) = program
-                && let Some(why) = program.unfit_for(&facts.architecture, &facts.glibc, has_ctr)
-            {
+            if let Some(why) = program.and_then(|program| found.unfit_for(program)) {
                 let text = format!("{why}. An image in a registry also needs --seed");
                 review.findings.obstacle(&found.name, text);
             }
