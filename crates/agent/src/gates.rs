@@ -79,9 +79,12 @@ pub(super) async fn answers(probe: &PodProbe) -> bool {
 }
 
 /// Whether a pod does not listen, or says that it is not ready. One that takes its time may only be busy.
-pub(super) async fn is_down(probe: &PodProbe) -> bool {
+pub(super) async fn is_down(probe: Option<PodProbe>) -> bool {
+    let Some(probe) = probe else {
+        return false;
+    };
     matches!(
-        check_once(probe).await,
+        check_once(&probe).await,
         Some(PodState::Gone | PodState::Listens)
     )
 }
@@ -377,7 +380,10 @@ mod tests {
             probe.question = Some((scheme, path.to_owned()));
             assert_eq!(Gate::new(&probe).check().await, seen, "{scheme} {path}");
             assert_eq!(answers(&probe).await, seen == PodState::Answers);
-            assert_eq!(is_down(&probe).await, seen != PodState::Answers);
+            assert_eq!(
+                is_down(Some(probe.clone())).await,
+                seen != PodState::Answers
+            );
         }
         shutdown.cancel();
         serving.await.unwrap().unwrap();
@@ -394,6 +400,6 @@ mod tests {
             question: Some(("http", "/readyz".to_owned())),
             ..probe()
         };
-        assert!(!is_down(&probe).await && !answers(&probe).await);
+        assert!(!is_down(Some(probe.clone())).await && !answers(&probe).await);
     }
 }

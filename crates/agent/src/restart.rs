@@ -235,8 +235,7 @@ pub(super) fn next(
                 unless_edited(path, restart.put(path)?)?;
             }
             program::put(restart.failed.is_some())?;
-            let read = |path: &str| disk::read(Path::new(path)).unwrap_or_default();
-            kubelet_probe(&read(KUBELET_CONFIG), &read(KUBELET_FLAGS))
+            kubelet()
         }
     };
     Ok(Some((step, probe)))
@@ -328,6 +327,12 @@ pub(super) fn probe(pod: MachinePod, settings: &Settings) -> Option<PodProbe> {
 pub(super) fn api_server(settings: &Settings, uptime: Duration) -> Option<PodProbe> {
     let probe = || probe(MachinePod::ApiServer, settings);
     (uptime >= START).then(probe).flatten()
+}
+
+/// How to ask the kubelet, by its present files.
+pub(super) fn kubelet() -> Option<PodProbe> {
+    let read = |path: &str| disk::read(Path::new(path)).unwrap_or_default();
+    kubelet_probe(&read(KUBELET_CONFIG), &read(KUBELET_FLAGS))
 }
 
 /// Tells people where the old files of a change are: back at their own paths. There is no other copy.

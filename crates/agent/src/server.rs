@@ -32,7 +32,10 @@ use crate::machine::node::ROUTE as NODE;
 use crate::machine::restore::ROUTE as RESTORE;
 use crate::machine::{AGENT_FOLDER, AGENT_STATE_FOLDER, Change, MIN_FREE_SPACE, MachineReport};
 use crate::report::TooManyFiles;
-use crate::{changes, disk, gates, host, listen, member, node, pause, reach, reboot, rejoin, report, restart, restore, runtime, tls, update};
+use crate::{
+    changes, disk, gates, host, listen, member, node, pause, reach, reboot, rejoin, report,
+    restart, restore, runtime, tls, update,
+};
 
 /// Pause before a change that the file system has stopped is tried again.
 pub(crate) const RETRY: Duration = Duration::from_secs(10);
@@ -216,7 +219,9 @@ impl Agent {
                     Ok(()) => continue,
                     Err(_) => {
                         let folder = self.settings.state.display();
-                        format!("{UNHEARD}; it needs {folder} without noexec, and a static build or one for this machine's glibc")
+                        format!(
+                            "{UNHEARD}; it needs {folder} without noexec, and a static build or one for this machine's glibc"
+                        )
                     }
                 },
                 Err(error) => error.to_string(),
@@ -255,7 +260,10 @@ pub fn routes(agent: Arc<Agent>) -> Router {
             put(put_snapshot),
         )
         .route(BACKUPS, get(get_backups))
-        .route(&format!("{BACKUPS}/{{backup}}/{{file}}"), delete(delete_backup))
+        .route(
+            &format!("{BACKUPS}/{{backup}}/{{file}}"),
+            delete(delete_backup),
+        )
         .route(
             &format!("{BACKUPS}/{{backup}}/{{file}}/{{offset}}"),
             get(get_piece).put(put_piece).post(post_end),
@@ -284,7 +292,9 @@ async fn get_report(
 ) -> Result<impl IntoResponse, (StatusCode, String)> {
     let (uptime, query) = (agent.clock.monotonic(), query.unwrap_or_default());
     let asks_boot = query.split('&').any(|part| part == "boot");
-    let mut trials = query.split('&').filter_map(|part| part.strip_prefix("reach="));
+    let mut trials = query
+        .split('&')
+        .filter_map(|part| part.strip_prefix("reach="));
     let mut next = || {
         let (at, settings) = (trials.next(), &agent.settings);
         async move { Some(reach::reach(settings, at?).await) }
@@ -302,12 +312,13 @@ async fn get_report(
             packaged: runtime::packaged(&settings.state),
             ..host.unwrap_or_default()
         };
-        Ok::<_, TooManyFiles>((report, host, probe))
+        let kubelet = (!is_busy).then(restart::kubelet).flatten();
+        Ok::<_, TooManyFiles>((report, host, probe, kubelet))
     });
-    let (mut report, host, probe) = seen.await.map_err(|error| refused(&error))?;
-    if let Some(probe) = probe {
-        report.api_server_down = gates::is_down(&probe).await;
-    }
+    let (mut report, mut host, api_server, kubelet) =
+        seen.await.map_err(|error| refused(&error))?;
+    (report.api_server_down, host.kubelet_down) =
+        tokio::join!(gates::is_down(api_server), gates::is_down(kubelet));
     let text = serde_json::to_string(&Report {
         machine: report,
         host,
@@ -396,7 +407,9 @@ async fn get_restore(State(agent): State<Arc<Agent>>) -> Result<String, (StatusC
     as_json(agent.work(restore::report).await)
 }
 
-fn as_json(report: Result<impl serde::Serialize, ChangeError>) -> Result<String, (StatusCode, String)> {
+fn as_json(
+    report: Result<impl serde::Serialize, ChangeError>,
+) -> Result<String, (StatusCode, String)> {
     let report = report.map_err(|error| refused(&error))?;
     let text = serde_json::to_string(&report);
     text.map_err(|error| (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))
@@ -422,26 +435,46 @@ async fn put_snapshot(
 }
 
 async fn get_backups(State(agent): State<Arc<Agent>>) -> Result<String, (StatusCode, String)> {
-    let listed = agent.work(|settings| Ok::<_, io::Error>(serde_json::to_string(&backups::list(settings)?)?));
+    let listed = agent
+        .work(|settings| Ok::<_, io::Error>(serde_json::to_string(&backups::list(settings)?)?));
     listed.await.map_err(|error| refused(&error))
 }
 
 /// A backup, one of its files, and an offset in that.
 type InBackup = Path<(String, String, u64)>;
 
-async fn get_piece(State(agent): State<Arc<Agent>>, Path((backup, file, offset)): InBackup) -> Result<String, (StatusCode, String)> {
-    at_place(agent, (backup, file), move |place| Ok(STANDARD.encode(place.read(offset)?))).await
+async fn get_piece(
+    State(agent): State<Arc<Agent>>,
+    Path((backup, file, offset)): InBackup,
+) -> Result<String, (StatusCode, String)> {
+    at_place(agent, (backup, file), move |place| {
+        Ok(STANDARD.encode(place.read(offset)?))
+    })
+    .await
 }
 
-async fn put_piece(State(agent): State<Arc<Agent>>, Path((backup, file, offset)): InBackup, body: Bytes) -> Result<(), (StatusCode, String)> {
-    at_place(agent, (backup, file), move |place| place.write(offset, &body)).await
+async fn put_piece(
+    State(agent): State<Arc<Agent>>,
+    Path((backup, file, offset)): InBackup,
+    body: Bytes,
+) -> Result<(), (StatusCode, String)> {
+    at_place(agent, (backup, file), move |place| {
+        place.write(offset, &body)
+    })
+    .await
 }
 
-async fn post_end(State(agent): State<Arc<Agent>>, Path((backup, file, size)): InBackup) -> Result<(), (StatusCode, String)> {
+async fn post_end(
+    State(agent): State<Arc<Agent>>,
+    Path((backup, file, size)): InBackup,
+) -> Result<(), (StatusCode, String)> {
     at_place(agent, (backup, file), move |place| place.complete(size)).await
 }
 
-async fn delete_backup(State(agent): State<Arc<Agent>>, Path(names): Path<(String, String)>) -> Result<(), (StatusCode, String)> {
+async fn delete_backup(
+    State(agent): State<Arc<Agent>>,
+    Path(names): Path<(String, String)>,
+) -> Result<(), (StatusCode, String)> {
     at_place(agent, names, |place| Ok(place.delete()?)).await
 }
 

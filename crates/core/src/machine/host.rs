@@ -22,7 +22,8 @@ use crate::domain::KubeVersion;
 /// Deviations without a file, which say that a reboot is due, and that the agent knows no host changes.
 const REBOOT: &str = "/etc/seedbed/notes/reboot";
 const EARLIER_AGENT: &str = "/etc/seedbed/notes/earlier-agent";
-/// Others of that kind: for each [`Reach`], and for each program that a package owns.
+/// Others of that kind: for a kubelet that is down, for each [`Reach`], and for each program that a package owns.
+const KUBELET_DOWN: &str = "/etc/seedbed/notes/kubelet-down";
 const REACH: &str = "/etc/seedbed/notes/reach";
 const PACKAGED: &str = "/etc/seedbed/notes/packaged";
 
@@ -47,6 +48,9 @@ pub struct HostReport {
     /// The worst of what it has found at the addresses in the query `reach`. `None`: nobody has asked.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reach: Option<Reach>,
+    /// The kubelet does not listen, or says that it is not healthy, although no change restarts it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub kubelet_down: bool,
     /// The programs that its last upgrade has left alone.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub packaged: BTreeSet<Program>,
@@ -308,6 +312,9 @@ impl Wanted {
                 let packaged = host.packaged.iter().copied().map(packaged_mark);
                 let marks = packaged.chain(host.reach.map(Reach::mark));
                 account.deviations.extend(marks.map(|path| mark(&path)));
+                account
+                    .deviations
+                    .extend(host.kubelet_down.then(|| mark(KUBELET_DOWN)));
             }
             None => account.deviations.push(mark(EARLIER_AGENT)),
         }
@@ -325,6 +332,10 @@ fn packaged_mark(program: Program) -> String {
 impl Account {
     fn has_mark(&self, path: &str) -> bool {
         self.deviations.iter().any(|file| file.path == path)
+    }
+
+    pub fn is_kubelet_down(&self) -> bool {
+        self.has_mark(KUBELET_DOWN)
     }
 
     /// What its agent has found at an endpoint on trial. `None`: it has not tried.
