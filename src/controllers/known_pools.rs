@@ -2,9 +2,10 @@
 //! ControlPlane cleans up what the pool has left in the workload cluster.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use kube::ResourceExt;
+use kube::runtime::reflector::Store;
 use seedbed_clients::kube_ext::guarded::Guarded;
 use seedbed_core::crd::NodePool;
 
@@ -21,6 +22,10 @@ struct Pools {
     existing: HashMap<String, ExistingPool>,
     count: u64,
     deleted: VecDeque<String>,
+    /// The objects, as their own controller has them.
+    store: Option<Store<Guarded<NodePool>>>,
+    /// The causes in the status of each pool, by UID.
+    causes: HashMap<String, Vec<(String, Option<String>)>>,
 }
 
 /// A NodePool that exists, and is not being deleted.
@@ -46,7 +51,10 @@ impl From<&Guarded<NodePool>> for ExistingPool {
 impl KnownPools {
     /// Notes that the watch starts to list all pools.
     pub fn begins(&self, namespace: &str) {
-        self.with(namespace, |pools| pools.existing.clear());
+        self.with(namespace, |pools| {
+            pools.existing.clear();
+            pools.causes.clear();
+        });
     }
 
     /// Notes that the watch has started again, and may have missed deletions.
@@ -58,6 +66,7 @@ impl KnownPools {
     pub fn deleted(&self, namespace: &str, uid: &str, pool: String) {
         self.with(namespace, |pools| {
             pools.existing.remove(uid);
+            pools.causes.remove(uid);
             pools.count = pools.count.wrapping_add(1);
             pools.deleted.retain(|known| *known != pool);
             pools.deleted.push_back(pool);
@@ -90,6 +99,38 @@ impl KnownPools {
         self.with(namespace, |pools| {
             pools.existing.values().cloned().collect()
         })
+    }
+
+    /// Notes the causes in the status of a pool. Returns whether they have changed.
+    pub(crate) fn has_news(&self, namespace: &str, pool: &NodePool) -> bool {
+        let findings = pool.status.iter().flat_map(|status| &status.findings);
+        let causes = Vec::from_iter(
+            findings.map(|finding| (finding.reason.clone(), finding.machine.clone())),
+        );
+        self.with(namespace, |pools| {
+            let before = pools
+                .causes
+                .insert(pool.uid().unwrap_or_default(), causes.clone());
+            before.unwrap_or_default() != causes
+        })
+    }
+
+    /// Notes where the controller of the pools keeps them.
+    pub(crate) fn attach(&self, namespace: &str, store: Store<Guarded<NodePool>>) {
+        self.with(namespace, |pools| pools.store = Some(store));
+    }
+
+    /// The pools of a ControlPlane by name, for its diagnosis. Nothing is decided by them.
+    pub(crate) fn of(&self, namespace: &str, control_plane: &str) -> Vec<Arc<Guarded<NodePool>>> {
+        let store = self.with(namespace, |pools| pools.store.clone());
+        let mut pools = store.map(|store| store.state()).unwrap_or_default();
+        pools.retain(|pool| {
+            pool.object
+                .as_ref()
+                .is_ok_and(|pool| pool.spec.control_plane_ref.name == control_plane)
+        });
+        pools.sort_by_key(|pool| pool.name_any());
+        pools
     }
 
     fn with<T>(&self, namespace: &str, work: impl FnOnce(&mut Pools) -> T) -> T {

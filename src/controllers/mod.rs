@@ -8,7 +8,7 @@
 //! - Limits: `fair_limit` (objects at a time), `load` (work whose size users determine), `node_steps` (Nodes).
 //! - The seed: `references` (content that a spec refers to), `owned_secrets`, `machine_secrets` (what ControlPlanes and
 //!   EtcdClusters both publish), `published_spec` (what counts while a spec is wrong or unapproved), `kept` (what outlives
-//!   a deletion), `write_status` and `unreadable` (status).
+//!   a deletion), `verdict`, `write_status` and `unreadable` (status).
 //! - What saves requests and rendering: `secret_index`, `unchanged`, `workload_cache`. The `memory` of each kind
 //!   has what is remembered of an object.
 //! - Machines: `machines` (the driver that probes and changes them).
@@ -64,6 +64,7 @@ mod self_hosted;
 mod triggers;
 mod unchanged;
 mod unreadable;
+mod verdict;
 mod watches;
 mod workload_cache;
 mod write_status;

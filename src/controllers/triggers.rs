@@ -20,7 +20,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::context::Context;
 use super::relations;
-use super::watches::{deleted_node_pools, every, secrets, watched};
+use super::watches::{PoolChange, every, node_pools, secrets, watched};
 
 /// Requests to reconcile objects of one kind, from one watch.
 pub type Trigger<K> = BoxStream<'static, watcher::Result<ReconcileRequest<Guarded<K>>>>;
@@ -37,7 +37,7 @@ pub fn none<K: Resource<DynamicType = ()> + Clone + 'static>(
     Vec::new()
 }
 
-/// ControlPlanes depend on their EtcdCluster and their Secrets, and clean up after deleted NodePools.
+/// ControlPlanes depend on their EtcdCluster and their Secrets, clean up after deleted NodePools, and repeat their findings.
 pub fn of_control_planes(
     store: &Store<Guarded<ControlPlane>>,
     context: &Arc<Context>,
@@ -45,14 +45,26 @@ pub fn of_control_planes(
 ) -> Vec<Trigger<ControlPlane>> {
     let clusters = Api::<Guarded<EtcdCluster>>::namespaced(context.client.clone(), namespace);
     let clusters = watched(clusters, every()).touched_objects();
-    let pools = deleted_node_pools(context, namespace);
+    let pools = node_pools(context, namespace);
     let ours = watcher::Config::default().labels(names::LABEL_CONTROL_PLANE);
     let secrets = secrets(context, namespace, ours, |seen| &seen.control_planes);
     let (some, all) = (store.clone(), store.clone());
     let of_cluster = move |cluster| relations::of_etcd_cluster(&cluster, &some);
+    let of_pool = move |change| match change {
+        PoolChange::Deleted => relations::all(&all),
+        PoolChange::Findings(pool) => {
+            let joined = pool
+                .object
+                .iter()
+                .map(|pool| ObjectRef::new(&pool.spec.control_plane_ref.name));
+            joined
+                .map(|joined| joined.within(&pool.namespace().unwrap_or_default()))
+                .collect()
+        }
+    };
     vec![
         trigger_with(clusters, of_cluster).boxed(),
-        trigger_with(pools, move |_| relations::all(&all)).boxed(),
+        trigger_with(pools, of_pool).boxed(),
         trigger_owners(secrets, (), ()).boxed(),
     ]
 }
@@ -84,10 +96,11 @@ pub fn of_etcd_clusters(
 
 /// NodePools depend on their Secrets.
 pub fn of_node_pools(
-    _store: &Store<Guarded<NodePool>>,
+    store: &Store<Guarded<NodePool>>,
     context: &Arc<Context>,
     namespace: &str,
 ) -> Vec<Trigger<NodePool>> {
+    context.known_pools.attach(namespace, store.clone());
     let ours = watcher::Config::default().labels(names::LABEL_NODE_POOL);
     let secrets = secrets(context, namespace, ours, |seen| &seen.node_pools);
     vec![trigger_owners(secrets, (), ()).boxed()]

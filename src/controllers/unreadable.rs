@@ -5,6 +5,8 @@ use kube::core::Request;
 use kube::{Resource, ResourceExt};
 use seedbed_clients::kube_ext::guarded::{Guarded, Unreadable};
 use seedbed_core::conditions::{Conditions, READY, RECONCILING, Reason, STALLED};
+use seedbed_core::crd::Health;
+use seedbed_core::domain::{rfc3339, untrusted};
 use serde_json::json;
 
 use super::context::Context;
@@ -30,7 +32,14 @@ where
     let generation = unreadable.metadata.generation;
     let after = conditions.merged(before, generation, context.clock.now());
     if *before != after || unreadable.observed_generation != generation {
-        let body = json!({"status": {"observedGeneration": generation, "conditions": after}});
+        // Earlier findings would pass for current ones. An EtcdRestore has neither field, so there they are dropped.
+        let finding = json!({
+            "reason": "Stalled", "severity": Health::Critical, "message": "the object cannot be read",
+            "evidence": [untrusted(&unreadable.error, 1024)], "advice": "fix the spec", "since": rfc3339(context.clock.now()),
+        });
+        let body = json!({"status": {
+            "observedGeneration": generation, "conditions": after, "health": Health::Critical, "findings": [finding],
+        }});
         let namespace = guarded.namespace().unwrap_or_default();
         let request = Request::new(K::url_path(&(), Some(&namespace)))
             .patch_subresource(

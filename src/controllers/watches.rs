@@ -144,12 +144,18 @@ fn unguarded(event: Event<Guarded<Metadata>>) -> Event<Metadata> {
     }
 }
 
-/// Reports the NodePools of a namespace that are deleted or being deleted, and notes which ones exist. Their metadata does not
-/// name the control plane.
-pub fn deleted_node_pools(
+/// What has happened to a NodePool.
+pub enum PoolChange {
+    Deleted,
+    Findings(Guarded<NodePool>),
+}
+
+/// Reports the NodePools of a namespace that are deleted or being deleted, or have other findings, and notes which ones exist. Their
+/// metadata does not name the control plane.
+pub fn node_pools(
     context: &Arc<Context>,
     namespace: &str,
-) -> impl Stream<Item = Result<Guarded<NodePool>, watcher::Error>> + Send + 'static {
+) -> impl Stream<Item = Result<PoolChange, watcher::Error>> + Send + 'static {
     let api = Api::<Guarded<NodePool>>::namespaced(context.client.clone(), namespace);
     let (context, namespace) = (Arc::clone(context), namespace.to_owned());
     watched(api, every()).filter_map(move |event| {
@@ -163,12 +169,16 @@ pub fn deleted_node_pools(
                 if pool.meta().deletion_timestamp.is_none() =>
             {
                 pools.exists(&namespace, (&pool).into());
-                None
+                let has_news = pool
+                    .object
+                    .as_ref()
+                    .is_ok_and(|read| pools.has_news(&namespace, read));
+                has_news.then_some(Ok(PoolChange::Findings(pool)))
             }
             Ok(Event::Delete(pool) | Event::Apply(pool) | Event::InitApply(pool)) => {
                 let uid = pool.uid().unwrap_or_default();
                 pools.deleted(&namespace, &uid, pool.name_any());
-                Some(Ok(pool))
+                Some(Ok(PoolChange::Deleted))
             }
             Ok(Event::InitDone) => {
                 pools.missed(&namespace);
@@ -240,7 +250,7 @@ mod tests {
         });
         let clock = Clock::manual(jiff::Timestamp::UNIX_EPOCH);
         let context = Arc::new(over(Client::new(server, "default"), &clock));
-        let watch = deleted_node_pools(&context, "a").for_each(|_| ready(()));
+        let watch = node_pools(&context, "a").for_each(|_| ready(()));
         let hour = Duration::from_secs(3600);
         assert!(tokio::time::timeout(hour, watch).await.is_err());
         let lists = lists.load(Ordering::Relaxed);
@@ -266,7 +276,7 @@ mod tests {
         });
         let clock = Clock::manual(jiff::Timestamp::UNIX_EPOCH);
         let context = Arc::new(over(Client::new(server, "default"), &clock));
-        let watch = deleted_node_pools(&context, "a").for_each(|_| ready(()));
+        let watch = node_pools(&context, "a").for_each(|_| ready(()));
         let ten_minutes = Duration::from_secs(600);
         assert!(tokio::time::timeout(ten_minutes, watch).await.is_err());
         assert_eq!(watches.load(Ordering::Relaxed), 5);

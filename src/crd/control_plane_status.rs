@@ -19,6 +19,13 @@ pub struct ControlPlaneStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "super::schema::conditions")]
     pub conditions: Vec<Condition>,
+    /// The severity of the worst finding.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health: Option<super::Health>,
+    /// Causes only, the worst first. They include those of its etcd and of its NodePools.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8))]
+    pub findings: Vec<super::FindingStatus>,
     /// Version that all machines run: their API servers, not their kubelets. While an upgrade is under way, some run a later
     /// one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -61,7 +68,10 @@ pub struct ControlPlaneStatus {
     #[schemars(length(max = 32))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub addons: Vec<AddonStatus>,
-    /// Pods of the `components` that crash or cannot start, one for each of these.
+    /// The webhook that makes `WritesAccepted` false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failing_webhook: Option<super::FailingWebhook>,
+    /// Static pods of the control plane and pods of the `components` that crash or cannot start, one for each component.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
     pub failing_pods: Vec<FailingPod>,
@@ -227,6 +237,12 @@ pub struct MachineStatus {
     /// Its Node is Ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_ready: Option<bool>,
+    /// True while its kubelet does not answer, although the machine does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kubelet_down: Option<bool>,
+    /// True while its Node has the taint of a full disk.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_pressure: Option<bool>,
     /// Version of its kubelet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]

@@ -41,6 +41,9 @@ use super::{
         json_path = ".status.healthyMembers",
         description = "Healthy voters and the size of the spec."
     ),
+    printcolumn(name = "Health", type_ = "string", json_path = ".status.health"),
+    printcolumn(name = "Reason", type_ = "string", json_path = ".status.findings[0].reason"),
+    printcolumn(name = "Machine", type_ = "string", json_path = ".status.findings[0].machine"),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     printcolumn(
         name = "Cluster ID",

@@ -18,6 +18,13 @@ pub struct EtcdClusterStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "super::schema::conditions")]
     pub conditions: Vec<Condition>,
+    /// The severity of the worst finding.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health: Option<super::Health>,
+    /// Causes only, the worst first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8))]
+    pub findings: Vec<super::FindingStatus>,
     /// Lease of the operator that writes this status, as `namespace/name`. While nobody renews it, the status is stale.
     /// Only without a ControlPlane as its owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]

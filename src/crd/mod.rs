@@ -17,6 +17,7 @@ pub mod etcd_cluster_status;
 mod etcd_restore;
 pub mod etcd_source;
 mod free_form;
+mod health;
 mod kubelet;
 pub mod machine_config;
 pub mod node_pool;
@@ -40,6 +41,9 @@ pub use etcd_cluster_status::*;
 pub use etcd_restore::*;
 pub use etcd_source::*;
 pub use free_form::FreeForm;
+pub use health::{FailingWebhook, FindingStatus, Health, MAX_FINDINGS};
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use kube::CustomResourceExt;
 pub use kubelet::{KubeletImage, KubeletSource, KubeletUrl, ManualKubelet, NodeKubelet};
 pub use machine_config::*;
 pub use node_pool::*;
@@ -50,9 +54,6 @@ pub use reach::{
 pub use rollout::*;
 pub use rotation::{Encryption, Rotation, RotationKey, RotationPhase, RotationStatus};
 pub use worker_rollout::*;
-
-use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
-use kube::CustomResourceExt;
 
 /// `status.observedGeneration` until the operator has written a status.
 #[doc(hidden)]

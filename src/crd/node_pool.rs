@@ -42,6 +42,9 @@ use super::{
     printcolumn(name = "Desired", type_ = "integer", json_path = ".status.replicas"),
     printcolumn(name = "Joined", type_ = "integer", json_path = ".status.joinedReplicas"),
     printcolumn(name = "Nodes Ready", type_ = "integer", json_path = ".status.readyReplicas"),
+    printcolumn(name = "Health", type_ = "string", json_path = ".status.health"),
+    printcolumn(name = "Reason", type_ = "string", json_path = ".status.findings[0].reason"),
+    printcolumn(name = "Machine", type_ = "string", json_path = ".status.findings[0].machine"),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     printcolumn(
         name = "Paused",
@@ -265,6 +268,13 @@ pub struct NodePoolStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "super::schema::conditions")]
     pub conditions: Vec<Condition>,
+    /// The severity of the worst finding.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health: Option<super::Health>,
+    /// Causes only, the worst first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8))]
+    pub findings: Vec<super::FindingStatus>,
     /// Set once the endpoint or the keys of its cluster have changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub following: Option<super::FollowingStatus>,
@@ -351,9 +361,18 @@ pub struct WorkerStatus {
     /// Its Node exists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub joined: Option<bool>,
+    /// True while its Node is gone, although its kubelet still runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node_deleted: Option<bool>,
     /// Its Node is Ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_ready: Option<bool>,
+    /// True while its kubelet does not answer, although the machine does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kubelet_down: Option<bool>,
+    /// True while its Node has the taint of a full disk.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_pressure: Option<bool>,
     /// Version of its kubelet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]

@@ -7,16 +7,43 @@ use crate::golden::check_text;
 use crate::incident::Incident::{self, *};
 use crate::user::{UP, User, assert_says, with_cluster};
 
+/// What happens, and the reason of the one finding.
+pub type Day = (&'static [Incident], &'static str);
+
+pub const MACHINES: &[Day] = &[
+    (&[PowerCut(2)], "MachineDown"),
+    (&[PowerCut(4)], "MachineDown"),
+    (&[StoppedKubelet(4)], "KubeletDown"),
+    (&[HungAgent(1)], "AgentDown"),
+    (&[DeletedNode(3)], "NodeMissing"),
+    (&[DeletedNode(4)], "NodeMissing"),
+    (&[FullDisk(1)], "DiskFull"),
+    (&[DamagedDatabase(2)], "MemberDamaged"),
+    (&[HungAgent(3), DamagedDatabase(3)], "AgentDown"),
+];
+pub const CLUSTER: &[Day] = &[
+    (&[DeletedOperator], "OperatorDown"),
+    (&[DeadWebhook], "WebhookDown"),
+    (&[FullOfHistory], "DatabaseFull"),
+    (&[DeadEndpoint], "EndpointDown"),
+    (&[CrashingScheduler], "ControllerDown"),
+];
+
 /// A text as it reads in the user's folder, with the kubeconfig exported.
-fn as_typed(user: &User, text: &str) -> String {
+pub fn as_typed(user: &User, text: &str) -> String {
     let flags = [
         "--state prod.seedbed",
         "--identity identity.txt",
+        "--kubeconfig seed.kubeconfig",
         "--kubeconfig prod.seedbed/kubeconfig",
     ];
     let text = text.replace(&user.file("").display().to_string(), "");
     let age = Regex::new("[0-9]+ s ago").unwrap();
-    let text = age.replace_all(&text, "some seconds ago").into_owned();
+    let text = age.replace_all(&text, "some seconds ago");
+    let text = Regex::new("2027-[-0-9T:]+Z")
+        .unwrap()
+        .replace_all(&text, "TIME")
+        .into_owned();
     flags
         .iter()
         .fold(text, |text, flag| text.replace(&format!(" {flag}"), ""))
@@ -47,13 +74,18 @@ fn said_by(user: &User, command: &str) -> String {
 }
 
 /// Each incident comes after the repair of the one before.
-fn check_incidents(name: &str, incidents: &[(&[Incident], &str)]) {
+fn check_incidents(name: &str, incidents: &[Day]) {
     with_cluster(async |user| {
         let mut transcript = String::new();
         for (incidents, reason) in incidents {
             incidents.iter().for_each(|it| it.strike(&mut user.world()));
             user.waits(1).await;
-            user.looks_critically().await;
+            // Only the operator looks at the scheduler.
+            if *reason == "ControllerDown" {
+                user.waits(30).await;
+            } else {
+                user.looks_critically().await;
+            }
             // Before the operator brings a server's Node back.
             user.waits(if *reason == "NodeMissing" { 1 } else { 70 })
                 .await;
@@ -71,32 +103,12 @@ fn check_incidents(name: &str, incidents: &[(&[Incident], &str)]) {
 
 #[test]
 fn a_broken_machine_is_one_finding() {
-    check_incidents(
-        "machines",
-        &[
-            (&[PowerCut(2)], "MachineDown"),
-            (&[PowerCut(4)], "MachineDown"),
-            (&[StoppedKubelet(4)], "KubeletDown"),
-            (&[HungAgent(1)], "AgentDown"),
-            (&[DeletedNode(3)], "NodeMissing"),
-            (&[DeletedNode(4)], "NodeMissing"),
-            (&[FullDisk(1)], "DiskFull"),
-            (&[DamagedDatabase(2)], "MemberDamaged"),
-            (&[HungAgent(3), DamagedDatabase(3)], "AgentDown"),
-        ],
-    );
+    check_incidents("machines", MACHINES);
 }
 
 #[test]
 fn what_stops_the_operator_is_named_in_its_place() {
-    check_incidents(
-        "cluster",
-        &[
-            (&[DeletedOperator], "OperatorDown"),
-            (&[DeadWebhook], "WebhookDown"),
-            (&[FullOfHistory], "DatabaseFull"),
-        ],
-    );
+    check_incidents("cluster", CLUSTER);
 }
 
 #[test]
@@ -130,6 +142,7 @@ fn an_interrupted_restore_is_to_be_continued() {
 /// Runs a command, and waits until the cluster is healthy. Returns the findings that were seen meanwhile.
 async fn findings_during(user: &mut User, line: &str) -> Vec<Value> {
     user.watched = Some(Vec::new());
+    user.world().warnings.clear();
     user.succeeds(line).await;
     user.waits(180).await;
     let seen = user.watched.take().unwrap();
@@ -152,6 +165,7 @@ fn a_rollout_raises_no_alarm() {
         user.adds_an_argument();
         let findings = findings_during(user, UP).await;
         assert!(alarms(&findings).is_empty(), "{findings:#?}");
+        assert_eq!(user.world().warnings, [""; 0]);
         // A simulated restart takes no time, so the first one is over before the next look.
         for count in 2..=3 {
             let is_it = |it: &Value| {

@@ -1,4 +1,4 @@
-//! What happens to a cluster that manages itself on a bad day, and what its user does about a finding.
+//! What happens to a cluster on a bad day, and what its user does about a finding.
 
 use jiff::SignedDuration;
 use seedbed::context::Reporter;
@@ -23,9 +23,13 @@ pub enum Incident {
     FullOfHistory,
     DeadWebhook,
     DeletedOperator,
+    DeadEndpoint,
+    CrashingScheduler,
+    /// From a separate seed.
+    CutOff(u8),
 }
 
-fn webhook() -> Id {
+pub fn webhook() -> Id {
     Id::new("ValidatingWebhookConfiguration", "", "policy")
 }
 
@@ -46,6 +50,9 @@ impl Incident {
             Self::DamagedDatabase(at) => on(at, |it| it.etcd_fault = Some(MemberFault::Damaged)),
             Self::FullDisk(at) => on(at, |it| it.etcd_fault = Some(MemberFault::DiskFull)),
             Self::DeletedNode(at) => drop(world.workload().delete_node(&format!("cp-{at}"))),
+            Self::CutOff(at) => on(at, |machine| machine.is_cut_off = true),
+            Self::DeadEndpoint => world.is_endpoint_down = true,
+            Self::CrashingScheduler => world.is_scheduler_down = true,
             Self::FullOfHistory => world.etcd().fill_with_history(),
             Self::DeadWebhook => {
                 let object =
@@ -54,9 +61,9 @@ impl Incident {
                 world.workload().store.put(&webhook(), object, now);
             }
             Self::DeletedOperator => {
-                world.workload().store.delete(&of_operator("Deployment"));
+                world.operators_store().delete(&of_operator("Deployment"));
                 // It releases its Lease when it stops.
-                world.renew(&of_operator("Lease"), 1);
+                world.renew_operator(1);
             }
         }
         world.settle();
@@ -92,14 +99,14 @@ pub fn faults(world: &mut World) -> Vec<String> {
         .filter(|it| !it.is_learner)
         .count();
     let has_operator = world
-        .workload()
-        .store
+        .operators_store()
         .get(&of_operator("Deployment"))
         .is_some();
     for (part, is_fine) in [
         ("members", voters == 3),
         ("writes", world.takes_writes()),
         ("operator", has_operator),
+        ("scheduler", !world.is_scheduler_down),
     ] {
         faults.extend((!is_fine).then(|| part.to_owned()));
     }
@@ -163,6 +170,8 @@ impl User {
                 ("MachineDown", Some(machine)) => machine.is_on = true,
                 ("Unreachable", _) => world.machines.values_mut().for_each(|it| it.is_on = true),
                 ("DiskFull", Some(machine)) => machine.etcd_fault = None,
+                ("EndpointDown", _) => world.is_endpoint_down = false,
+                ("ControllerDown", _) => world.is_scheduler_down = false,
                 ("WebhookDown", _) => patch_webhook(world, command),
                 _ => {}
             }

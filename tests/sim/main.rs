@@ -7,6 +7,7 @@
 //!
 //! A [`user`] runs commands in the same world, reaches its machines as [`servers`], and has a cluster that is its [`own_seed`].
 //! [`interrupted`] ends commands early, [`days`] checks what they say, and [`walks`] mixes them with [`incident`]s at random.
+//! [`separate_seed`] has the same days, and reads the objects.
 //! [`reviews`], [`restores`] and [`rotations`] check that commands do what was asked, and show it first.
 #![allow(
     clippy::large_futures,
@@ -42,6 +43,7 @@ mod rotation;
 mod rotations;
 mod script;
 mod seed;
+mod separate_seed;
 mod servers;
 mod simulation;
 #[path = "../support/status_rules.rs"]

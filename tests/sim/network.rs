@@ -58,6 +58,21 @@ pub fn seed_client(world: Shared) -> Client {
     })
 }
 
+/// A client for a separate seed, as its administrator.
+pub fn admin_client(world: Shared) -> Client {
+    client(move |request| {
+        let world = &mut world.lock();
+        let served = Request::parse(&request).and_then(|request| seed::serve(world, &request));
+        ready(dated(served.unwrap_or_else(Failure::response), world))
+    })
+}
+
+fn dated(mut response: Response, world: &World) -> Result<Response, BoxError> {
+    let date = DateTimePrinter::new().timestamp_to_rfc9110_string(&world.clock.now())?;
+    response.headers_mut().insert(DATE, date.parse()?);
+    Ok(response)
+}
+
 /// A client for the API server or agent `at` a port.
 pub fn client_at(world: &Shared, at: &HostPort, ca_pem: &str) -> Client {
     let (world, at, ca_pem) = (world.clone(), at.clone(), Arc::<str>::from(ca_pem));
@@ -80,11 +95,9 @@ fn accept<'a>(
     world: &'a World,
     at: &HostPort,
 ) -> io::Result<(&'a String, &'a Machine, Option<&'a Listener>)> {
-    let machine = at
-        .host
-        .parse()
-        .ok()
-        .and_then(|address| world.machine_at(address));
+    let machine = world
+        .machines_at(&at.host)
+        .find(|(_, machine)| machine.answers());
     let (name, machine) = machine.ok_or(match servers::is_blank(world, &at.host) {
         true => ErrorKind::ConnectionRefused,
         false => ErrorKind::HostUnreachable,
@@ -124,16 +137,18 @@ async fn serve(
     };
     let_pass(&world, delay).await;
     let mut world = world.lock();
-    let mut response = match is_agent {
+    let response = match is_agent {
         true => agent::serve(&mut world, &name, &request),
         false => serve_workload(&mut world, &name, &request),
     };
-    let date = DateTimePrinter::new().timestamp_to_rfc9110_string(&world.clock.now())?;
-    response.headers_mut().insert(DATE, date.parse()?);
-    if request.method() != Method::GET && world.loses_reply() {
+    let is_dry_run = request
+        .uri()
+        .query()
+        .is_some_and(|query| query.contains("dryRun"));
+    if request.method() != Method::GET && !is_dry_run && world.loses_reply() {
         return Err(io::Error::from(ErrorKind::ConnectionReset).into());
     }
-    Ok(response)
+    dated(response, &world)
 }
 
 /// Waits on tokio's clock, and takes the operator's along, second by second: the caller may give up, and others may wait

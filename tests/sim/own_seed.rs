@@ -1,4 +1,5 @@
-//! What is special about a cluster that manages itself: its operator needs its API, and its etcd holds the seed.
+//! What is special about a cluster that manages itself: its operator needs its API, and its etcd holds the seed. Also the time that
+//! passes in any cluster with a [`crate::user`].
 
 use std::sync::Arc;
 
@@ -6,17 +7,18 @@ use bytes::Bytes;
 use http::Method;
 use jiff::{SignedDuration, Timestamp};
 use seedbed::machine::virtual_ip::FORWARDER;
-use serde_json::json;
+use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use crate::api::Failure;
 use crate::etcd::Etcd;
 use crate::seed::Seed;
-use crate::store::Id;
+use crate::store::{Id, Store, items};
 use crate::workload::Workload;
 use crate::world::World;
 
 pub const VIRTUAL_IP: &str = "198.18.0.10";
+const UNREACHABLE: &str = "node.kubernetes.io/unreachable";
 /// How long a Node stays Ready without a heartbeat.
 const GRACE: SignedDuration = SignedDuration::from_secs(50);
 
@@ -122,7 +124,7 @@ impl World {
     }
 
     pub fn has_endpoint(&self) -> bool {
-        self.machine_at(VIRTUAL_IP.parse().unwrap()).is_some()
+        self.machines_at(VIRTUAL_IP).next().is_some()
     }
 
     pub fn takes_writes(&self) -> bool {
@@ -131,6 +133,35 @@ impl World {
 
     /// Lets the kubelets and Kubernetes' controllers work for a moment. Returns whether an operator leads.
     pub fn tick(&mut self) -> bool {
+        let has_api = self.run_cluster();
+        let leads = self
+            .operators_store()
+            .get(&of_operator("Deployment"))
+            .is_some()
+            && (!self.is_own_seed || (has_api && !self.has_dead_webhook()));
+        if leads {
+            self.renew_operator(15);
+        }
+        leads
+    }
+
+    /// The cluster in which the operator runs.
+    pub fn operators_store(&mut self) -> &mut Store {
+        if self.is_own_seed {
+            &mut self.workload().store
+        } else {
+            &mut self.seed.store
+        }
+    }
+
+    pub fn renew_operator(&mut self, seconds: u32) {
+        let now = self.clock.now();
+        self.operators_store()
+            .put(&of_operator("Lease"), lease(now, seconds), now);
+    }
+
+    /// Returns whether the cluster takes writes.
+    fn run_cluster(&mut self) -> bool {
         self.settle();
         // The operator stops with its API.
         if std::mem::take(&mut self.has_gone_back) {
@@ -145,16 +176,14 @@ impl World {
         self.workload().publish_front_proxy(&front_proxy, now);
         self.workload().run_deployments(now);
         self.run_nodes();
-        let is_installed = self
-            .workload()
-            .store
-            .get(&of_operator("Deployment"))
-            .is_some();
-        let leads = is_installed && !self.has_dead_webhook();
-        if leads {
-            self.renew(&of_operator("Lease"), 15);
+        self.renew(
+            &Id::new("Lease", "kube-system", "kube-controller-manager"),
+            15,
+        );
+        if !self.is_scheduler_down {
+            self.renew(&Id::new("Lease", "kube-system", "kube-scheduler"), 15);
         }
-        leads
+        true
     }
 
     fn run_nodes(&mut self) {
@@ -184,14 +213,25 @@ impl World {
                     json!({"type": "Ready", "status": "Unknown", "message": "Kubelet stopped posting node status."})
                 }
             };
+            let mut taints = items(&changed["spec"]["taints"]).to_vec();
+            taints.retain(|taint| taint["key"] != UNREACHABLE);
+            if changed["status"]["conditions"][0]["status"] == "Unknown" {
+                taints.push(json!({"key": UNREACHABLE, "effect": "NoSchedule"}));
+            }
+            if taints != items(&changed["spec"]["taints"]) {
+                changed["spec"]["taints"] = taints.into();
+            }
             self.workload().store.put(&node.id, changed, now);
         }
     }
 
-    pub fn renew(&mut self, lease: &Id, seconds: u32) {
+    pub fn renew(&mut self, id: &Id, seconds: u32) {
         let now = self.clock.now();
-        let spec = json!({"renewTime": format!("{now:.6}"), "leaseDurationSeconds": seconds});
-        let object = json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "spec": spec});
-        self.workload().store.put(lease, object, now);
+        self.workload().store.put(id, lease(now, seconds), now);
     }
+}
+
+fn lease(renewed: Timestamp, seconds: u32) -> Value {
+    let spec = json!({"renewTime": format!("{renewed:.6}"), "leaseDurationSeconds": seconds});
+    json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "spec": spec})
 }

@@ -27,7 +27,7 @@ pub const KINDS: [&str; 6] = [
 ];
 
 /// Actions of events that repeat a condition or a step of the transcript.
-const ACTIONS_TOLD_ELSEWHERE: [&str; 2] = ["Reconciling", "ChangingMembership"];
+const ACTIONS_TOLD_ELSEWHERE: [&str; 3] = ["Diagnosing", "Reconciling", "ChangingMembership"];
 
 /// Reasons of events that repeat a request to an agent or a workload cluster.
 const REASONS_TOLD_ELSEWHERE: [&str; 7] = [
@@ -116,6 +116,9 @@ pub fn serve(world: &mut World, request: &Request) -> Result<Response, Failure> 
     if request.id.kind == "Event" {
         let field = |name: &str| request.body[name].as_str().unwrap_or_default();
         let (action, reason) = (field("action"), field("reason"));
+        if field("type") == "Warning" {
+            world.warnings.push(format!("{reason}: {}", field("note")));
+        }
         if !ACTIONS_TOLD_ELSEWHERE.contains(&action) && !REASONS_TOLD_ELSEWHERE.contains(&reason) {
             world
                 .log

@@ -56,7 +56,8 @@ fn name_of(destination: &str) -> String {
 
 /// Whether a host is a server on which nothing is set up.
 pub fn is_blank(world: &World, host: &str) -> bool {
-    world.is_own_seed && host != VIRTUAL_IP && !world.machines.contains_key(&name_of(host))
+    let is_server = host.starts_with("198.18.0.1") && host != VIRTUAL_IP;
+    world.is_own_seed && is_server && !world.machines.contains_key(&name_of(host))
 }
 
 impl Servers {

@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::store::{Id, Object, Store, items};
 
 /// Fields of a status that other lines already cover.
-const TOLD_ELSEWHERE: [&str; 3] = ["conditions", "decisions", "observedGeneration"];
+const TOLD_ELSEWHERE: [&str; 4] = ["conditions", "decisions", "health", "observedGeneration"];
 
 /// Annotations whose changes are shown.
 const SHOWN: [&str; 6] = [
@@ -97,6 +97,7 @@ impl Log {
                 .map(|line| shortened(line, seed))
                 .collect();
         }
+        conditions.extend(Some(verdict(new)).filter(|now| *now != verdict(old)));
         let mut fields = differing(old, new);
         fields.retain(|name| !TOLD_ELSEWHERE.contains(&name.as_str()));
         let rows = items(&new["decisions"]).iter();
@@ -231,6 +232,21 @@ fn tell(group: &[Entry], lines: &mut Vec<String>) {
 
 fn text<'a>(object: &'a Value, field: &str) -> &'a str {
     object[field].as_str().unwrap_or_default()
+}
+
+/// The health and the causes in a status.
+fn verdict(status: &Value) -> String {
+    let causes = items(&status["findings"]).iter().map(|finding| {
+        format!("{} {}", text(finding, "reason"), text(finding, "machine"))
+            .trim_end()
+            .to_owned()
+    });
+    let line = format!(
+        "is {}: {}",
+        text(status, "health"),
+        Vec::from_iter(causes).join(", ")
+    );
+    line.trim_end_matches(": ").to_owned()
 }
 
 /// Names of the fields in which two objects differ.

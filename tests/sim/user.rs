@@ -13,12 +13,13 @@ use seedbed::context::transport::{SshOptions, Transport};
 use seedbed::context::{Connector, Context, Reporter};
 use seedbed::controllers::Dialer;
 use seedbed::domain::HostPort;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::command::carry_out;
-use crate::network::client_at;
-use crate::own_seed::VIRTUAL_IP;
+use crate::network::{admin_client, client_at};
+use crate::own_seed::{VIRTUAL_IP, of_operator};
+use crate::seed::NAMESPACE;
 use crate::servers::Servers;
 use crate::simulation::Simulation;
 use crate::store::Id;
@@ -27,6 +28,8 @@ use crate::world::{Shared, World};
 pub const VERSION: &str = "v1.37.1";
 pub const SERVERS: &str = "198.18.0.11 198.18.0.12 198.18.0.13";
 pub const UP: &str = "up -f FILE --state STATE";
+/// The host of a separate seed.
+const SEED: &str = "seed.example.net";
 const SECOND: Duration = Duration::from_secs(1);
 /// Simulated seconds that one run of a command may take.
 const LONGEST: u32 = 1800;
@@ -105,6 +108,9 @@ impl Connector for Laptop {
     }
 
     fn client(&self, config: kube::Config) -> kube::Result<kube::Client> {
+        if config.cluster_url.host() == Some(SEED) {
+            return Ok(admin_client(self.world.clone()));
+        }
         let at = HostPort {
             host: config.cluster_url.host().unwrap().to_owned(),
             port: config.cluster_url.port_u16().unwrap(),
@@ -172,7 +178,46 @@ pub fn with_cluster(test: impl AsyncFnOnce(&mut User)) {
     });
 }
 
+/// The same cluster in a separate seed, from a `manifest` that is made of `init`'s. Its machines boot from their user data.
+pub fn with_seed(manifest: fn(String) -> String, test: impl AsyncFnOnce(&mut User)) {
+    with_user(async |user| {
+        user.init().await;
+        user.world().is_own_seed = false;
+        let kubeconfig = json!({
+            "current-context": "seed",
+            "contexts": [{"name": "seed", "context": {"cluster": "seed", "user": "admin", "namespace": NAMESPACE}}],
+            "clusters": [{"name": "seed", "cluster": {"server": format!("https://{SEED}:6443")}}],
+            "users": [{"name": "admin", "user": {}}],
+        });
+        std::fs::write(user.file("SEED"), kubeconfig.to_string()).unwrap();
+        user.installs_the_operator();
+        let manifest = manifest(std::fs::read_to_string(user.file("FILE")).unwrap());
+        user.save(&manifest);
+        user.applies().await;
+        user.waits(5).await;
+        test(user).await;
+    });
+}
+
 impl User {
+    fn installs_the_operator(&self) {
+        let mut world = self.world();
+        let now = world.clock.now();
+        world.operators_store().put(
+            &of_operator("Deployment"),
+            json!({"kind": "Deployment"}),
+            now,
+        );
+    }
+
+    /// Applies the manifest to a separate seed, as kubectl would.
+    pub async fn applies(&mut self) {
+        let manifest = std::fs::read_to_string(self.file("FILE")).unwrap();
+        carry_out(&mut self.simulation, "apply", &manifest)
+            .await
+            .unwrap();
+    }
+
     pub fn world(&self) -> MutexGuard<'_, World> {
         self.simulation.world.lock()
     }
@@ -198,6 +243,7 @@ impl User {
             "OLD" => "old.yaml",
             "OTHER" => "other.seedbed",
             "OFFSITE" => "offsite",
+            "SEED" => "seed.kubeconfig",
             _ => "",
         })
     }
@@ -273,7 +319,11 @@ impl User {
     fn command(&self, line: &str) -> impl Future<Output = Result<String, String>> + use<> {
         let (words, terminal) = (self.words(line), Arc::clone(&self.terminal));
         // As if it were exported. The other commands refuse the flag, or have no use for it.
-        let kubeconfig = self.file("STATE").join("kubeconfig");
+        let kubeconfig = if self.world().is_own_seed {
+            self.file("STATE").join("kubeconfig")
+        } else {
+            self.file("SEED")
+        };
         let has_seed = kubeconfig.exists() && (!line.contains(" -f ") || line.starts_with("plan "));
         let context = Context {
             connector: Arc::new(Laptop {

@@ -40,6 +40,12 @@ pub struct World {
     pub replies_left: Option<u32>,
     /// A snapshot of etcd contains its index here.
     pub snapshots: Vec<Arc<Data>>,
+    /// The virtual IP and the load balancers drop all packets.
+    pub is_endpoint_down: bool,
+    /// The scheduler crashes on every machine.
+    pub is_scheduler_down: bool,
+    /// The events of type Warning, each as its reason and its note.
+    pub warnings: Vec<String>,
     pub log: Log,
 }
 
@@ -72,6 +78,9 @@ impl World {
             secret_writes_left: None,
             replies_left: None,
             snapshots: Vec::new(),
+            is_endpoint_down: false,
+            is_scheduler_down: false,
+            warnings: Vec::new(),
             log: Log::default(),
         }
     }
@@ -99,16 +108,29 @@ impl World {
 
     /// The machine that the seed reaches at an address, with its name.
     pub fn machine_at(&self, address: IpAddr) -> Option<(&String, &Machine)> {
-        let mut machines = self.machines.iter();
-        let shares = |machine: &Machine| {
+        self.machines_at(&address.to_string())
+            .find(|(_, machine)| machine.answers())
+    }
+
+    /// The running machines behind a host. Each control plane has a load balancer at `api.NAME.example.net`.
+    pub fn machines_at(&self, host: &str) -> impl Iterator<Item = (&String, &Machine)> + use<'_> {
+        let (host, address) = (host.to_owned(), host.parse::<IpAddr>().ok());
+        let is_behind = move |machine: &Machine| {
             let settings = machine.disk.text(virtual_ip::SETTINGS);
             let settings =
                 settings.map(|text| serde_json::from_str::<virtual_ip::Settings>(text).unwrap());
-            settings.is_some_and(|it| it.address() == address) && self.is_ready(machine)
+            let balancer = machine
+                .control_plane
+                .as_ref()
+                .map(|name| format!("api.{name}.example.net"));
+            let shares = settings.is_some_and(|settings| Some(settings.address()) == address)
+                || balancer.as_ref() == Some(&host);
+            Some(machine.address) == address
+                || (shares && !self.is_endpoint_down && self.is_ready(machine))
         };
-        machines.find(|(_, machine)| {
-            (machine.address == address || shares(machine)) && machine.answers()
-        })
+        self.machines
+            .iter()
+            .filter(move |(_, machine)| machine.is_on && is_behind(machine))
     }
 
     /// Whether a machine runs an API server that is ready.

@@ -26,6 +26,12 @@ pub fn broken(object: &Value) -> Vec<&'static str> {
         (_, _, true) => (Verdict::Current, "Healthy"),
         _ => (Verdict::InProgress, "Progressing"),
     };
+    let argo_cd = if status["health"] == "Critical" {
+        "Degraded"
+    } else {
+        argo_cd
+    };
+    let findings = || status["findings"].as_array().into_iter().flatten();
     let is_told = !ready && (reconciling || stalled) && state(object, "UpToDate") == Some("False");
     let phase = status["rollout"]["phase"].as_str().filter(|_| !paused);
     let rows = || status["machines"].as_array().into_iter().flatten();
@@ -40,6 +46,16 @@ pub fn broken(object: &Value) -> Vec<&'static str> {
         (
             !(ready && (reconciling || stalled || paused)),
             "Ready excludes Reconciling, Stalled and Paused",
+        ),
+        (
+            findings()
+                .next()
+                .is_none_or(|first| first["severity"] == status["health"]),
+            "the health is that of the first finding",
+        ),
+        (
+            ready || status["health"] != "Healthy",
+            "what is not Ready is not Healthy",
         ),
         (verdict(object) == kstatus, "kstatus agrees"),
         (health(object) == argo_cd, "the check for Argo CD agrees"),
@@ -99,7 +115,8 @@ pub fn health(object: &Value) -> String {
         conditions.iter().map(short).collect::<Vec<_>>()
     });
     let is_current = status["observedGeneration"] == object["metadata"]["generation"];
-    let short = json!({"observedGeneration": i32::from(is_current), "conditions": conditions});
+    let short = json!({"observedGeneration": i32::from(is_current), "conditions": conditions,
+ "health": status["health"], "findings": [{"message": "why"}]});
     let short = json!({"metadata": {"generation": 1}, "status": status.as_object().map(|_| short)});
     let mut known = ARGO_CD.lock().unwrap();
     let known = known.entry(lua(&short));

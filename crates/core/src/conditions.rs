@@ -44,7 +44,7 @@ types! {
     CERTIFICATES_VALID = "CertificatesValid"
     /// Every voter answers and follows the leader, and etcd takes writes.
     ETCD_HEALTHY = "EtcdHealthy"
-    /// The healthy voters are a majority.
+    /// etcd has a quorum, which one healthy voter proves. Unknown if nothing answers.
     QUORUM_HEALTHY = "QuorumHealthy"
     /// The number of voters is odd.
     ODD_MEMBERS = "OddMembers"
@@ -73,6 +73,12 @@ types! {
     /// The store holds a backup that is as recent as the schedule wants, and the last attempt has not failed. Only with
     /// `spec.backup`. `Ready` does not depend on it.
     BACKED_UP = "BackedUp"
+    /// The endpoint leads to an API server of the cluster, from the seed or from a machine. Unknown if neither can tell.
+    ENDPOINT_REACHABLE = "EndpointReachable"
+    /// A controller manager and a scheduler renew their Leases. Unknown without leader election.
+    CONTROLLERS_RUNNING = "ControllersRunning"
+    /// No unanswered admission webhook blocks writes, as a dry run shows.
+    WRITES_ACCEPTED = "WritesAccepted"
 }
 
 /// Longest message that metav1 allows, in bytes.
@@ -148,7 +154,7 @@ reasons! {
     Degraded
     /// No API server answers.
     NoApiServer
-    /// The healthy voters are no majority. The operator changes nothing.
+    /// Machines answer, but no voter is healthy. The operator changes nothing.
     QuorumLost
     /// etcd's database has reached its quota, so etcd takes no writes until there is space. The operator compacts and defragments it.
     /// If that frees too little, the message names the quota to raise.
@@ -230,6 +236,18 @@ reasons! {
     EndpointUnreachable
     /// A machine has newer keys than the seed, which has come back from an old copy. Its files are left alone.
     KeysOutdated
+    /// etcd has a quorum, but the seed reaches only a minority of its members. The operator changes no member.
+    UnreachableFromSeed
+    /// No member and no machine answers the seed. They may be off, or serve as usual behind a broken network.
+    StateUnknown
+    /// API servers are ready, but the endpoint does not lead to them.
+    EndpointDown
+    /// No controller manager or no scheduler leads.
+    ControllerDown
+    /// An admission webhook does not answer, so writes fail.
+    WebhookDown
+    /// The kubelet of a server does not answer.
+    KubeletDown
 }
 
 impl Reason {
@@ -250,6 +268,21 @@ impl Reason {
                 | Self::RolloutHeld
                 | Self::RolloutFailed
         )
+    }
+
+    /// Whether the diagnosis has set `Stalled` for this. That only tells others to stop waiting: the operator goes on.
+    #[doc(hidden)]
+    pub fn is_of_outage(self) -> bool {
+        self.stops_writes()
+            || matches!(
+                self,
+                Self::MachinesInUse
+                    | Self::StateUnknown
+                    | Self::NoApiServer
+                    | Self::EndpointDown
+                    | Self::ControllerDown
+                    | Self::WebhookDown
+            )
     }
 
     /// Whether etcd takes no writes until a person helps.
@@ -335,6 +368,18 @@ impl Conditions {
                 .map(|condition| (*condition, unknown()))
                 .collect(),
         )
+    }
+
+    /// Those of the `stored` conditions whose types this release knows.
+    #[doc(hidden)]
+    pub fn of(stored: &[Condition]) -> Self {
+        let types = TYPES.iter().map(|(known, _)| *known);
+        let types: Vec<_> = types
+            .filter(|known| stored.iter().any(|old| old.type_ == *known))
+            .collect();
+        let mut conditions = Self::unknown(&types);
+        conditions.keep(stored);
+        conditions
     }
 
     /// Takes over the types of another set.
@@ -453,10 +498,12 @@ pub fn true_reason(stored: &[Condition], condition: &str) -> Option<Reason> {
     Reason::of(all.find(|found| found.type_ == condition && found.status == "True")?)
 }
 
-/// Whether an object is stalled by something other than its rollout, which has a phase to say that.
+/// Whether an object is stalled by something other than its rollout, which has a phase to say that, or an outage.
 #[doc(hidden)]
 pub fn is_stalled_outside_rollout(stored: &[Condition]) -> bool {
-    is_true(stored, STALLED) && !true_reason(stored, STALLED).is_some_and(Reason::is_of_rollout)
+    let reason = true_reason(stored, STALLED);
+    is_true(stored, STALLED)
+        && !reason.is_some_and(|reason| reason.is_of_rollout() || reason.is_of_outage())
 }
 
 /// The stored conditions that still hold after a reconcile that has asked no machine. The others become `Unknown`.
@@ -464,12 +511,23 @@ pub fn is_stalled_outside_rollout(stored: &[Condition]) -> bool {
 pub fn without_probes(stored: &[Condition]) -> Vec<Condition> {
     let holds = |old: &&Condition| match old.type_.as_str() {
         AVAILABLE | ETCD_HEALTHY | QUORUM_HEALTHY | MEMBERSHIP_SETTLED | AGENTS_CONNECTED
-        | NODES_READY => false,
+        | NODES_READY | ENDPOINT_REACHABLE | CONTROLLERS_RUNNING | WRITES_ACCEPTED => false,
+        STALLED => !Reason::of(old).is_some_and(Reason::is_of_outage),
         // Machines get nothing new meanwhile.
         UP_TO_DATE => old.status == "False",
         _ => true,
     };
     stored.iter().filter(holds).cloned().collect()
+}
+
+/// Whether an API server of a ControlPlane is ready although the seed finds no quorum of its etcd, which therefore has one.
+#[doc(hidden)]
+pub fn serves_unseen(stored: &[Condition]) -> bool {
+    let health = stored
+        .iter()
+        .find(|found| found.type_ == ETCD_HEALTHY)
+        .and_then(Reason::of);
+    is_true(stored, AVAILABLE) && matches!(health, Some(Reason::QuorumLost | Reason::StateUnknown))
 }
 
 #[cfg(test)]

@@ -1,20 +1,22 @@
-//! A control plane in a few words and figures, beside its diagnosis.
+//! The verdict on a control plane, with its parts in a few words and figures.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use seedbed_core::conditions::{
-    AVAILABLE, CERTIFICATES_VALID, ETCD_HEALTHY, MACHINE_CONFIGS_PUBLISHED, RECONCILING, Reason,
-    STALLED, UP_TO_DATE, is_stalled_outside_rollout, is_true, true_reason,
+    AVAILABLE, CERTIFICATES_VALID, CONTROLLERS_RUNNING, ENDPOINT_REACHABLE, ETCD_HEALTHY,
+    MACHINE_CONFIGS_PUBLISHED, RECONCILING, Reason, STALLED, UP_TO_DATE, WRITES_ACCEPTED,
+    is_stalled_outside_rollout, is_true, true_reason,
 };
 use seedbed_core::crd::{MachineStatus, RotationPhase};
 use seedbed_core::domain::NodeName;
 use seedbed_core::objects::ledger::is_restored;
 use serde::Serialize;
 
-use super::etcd_cluster::Health;
-use super::probes::Probes;
-use super::view::{View, expected_secrets, rotation_step};
-use super::{Phase, Summary, Tone, find, general};
-use crate::{Cause, Diagnosis, Facts, Finding, Flags, Machine, diagnose, to_set_up};
+use crate::etcd_cluster::{Health, restore_step};
+use crate::probes::Probes;
+use crate::rules::{due_for_set_up, of_control_plane};
+use crate::summary::of_outage;
+use crate::view::{View, expected_secrets, rotation_step};
+use crate::{Cause, Facts, Finding, Flags, Machine, Phase, Summary, Tone, Verdict, find};
 
 /// The summary of a control plane, and everything unusual about its parts.
 #[derive(Serialize)]
@@ -22,6 +24,8 @@ use crate::{Cause, Diagnosis, Facts, Finding, Flags, Machine, diagnose, to_set_u
 pub struct Report<'a> {
     /// What to know first.
     pub summary: Summary,
+    /// Unlike the exit code, it also counts backups, workers, and advice for a cluster that is ready.
+    pub health: Tone,
     /// Causes only, the worst first.
     pub findings: Vec<Finding>,
     /// What a person has to do about backups, DNS, the network and workers.
@@ -32,6 +36,8 @@ pub struct Report<'a> {
     pub is_available: bool,
     /// Unusual conditions, without those that machines or members explain better.
     pub warnings: Vec<&'a Condition>,
+    /// What the operator cannot check although an API server is ready, so that "healthy" says nothing about it.
+    pub unknown: Vec<&'a Condition>,
     /// `None` without an EtcdCluster that has a status.
     pub etcd: Option<Health<'a>>,
     /// How many machines have a ready API server and a Ready Node.
@@ -47,38 +53,22 @@ pub struct Report<'a> {
 }
 
 impl<'a> Report<'a> {
-    /// Unlike the exit code, an outage is urgent although Seedbed works on it, and what the owner holds back is not.
-    pub fn health(&self) -> Tone {
-        match self.findings.first() {
-            _ if self.summary.phase == Phase::Degraded && !self.is_available => Tone::Critical,
-            Some(worst) => worst.severity,
-            None => Tone::of_exit_code(self.summary.exit_code()),
-        }
-    }
-
     pub fn of(facts: &Facts<'a>) -> Self {
         let (view, conditions) = (facts.view, facts.view.conditions());
-        let Diagnosis { findings, machines } = diagnose(facts);
-        let (servers, workers) =
-            machines.split_at(machines.partition_point(|it| it.pool.is_none()));
-        let is_concern = |it: &Finding| {
-            it.cause.is_concern()
-                || workers
-                    .iter()
-                    .any(|worker| it.machine.as_deref() == Some(worker.name))
-        };
-        let advice = |of_concerns: bool| -> Vec<String> {
-            let chosen = findings
-                .iter()
-                .filter(|it| it.severity.needs_a_person() && is_concern(it) == of_concerns);
-            chosen.map(Finding::in_one_line).collect()
-        };
-        let summary = Summary {
-            act: Some(advice(false).join("; "))
-                .filter(|it| !it.is_empty())
-                .unwrap_or_else(|| "none".to_owned()),
-            ..state(view, findings.first())
-        };
+        let (findings, machines) = of_control_plane(facts);
+        let Verdict {
+            mut summary,
+            health,
+            findings,
+        } = Verdict::of(findings, facts.phase, conditions);
+        let cause = findings.first().map(|worst| worst.cause);
+        if cause.and_then(of_outage).is_none() {
+            summary = in_own_words(view, cause, summary);
+        }
+        let concerns = findings
+            .iter()
+            .filter(|finding| finding.severity.needs_a_person() && finding.is_concern);
+        let due = due_for_set_up(facts, &machines).filter(|machine| machine.pool.is_none());
         let etcd = view.etcd_status().map(Health::of);
         let (ready, unready): (Vec<_>, Vec<_>) = view.machines().partition(|machine| {
             machine.api_server_ready == Some(true) && machine.node_ready == Some(true)
@@ -91,18 +81,24 @@ impl<'a> Report<'a> {
         Self {
             is_available: is_true(conditions, AVAILABLE) && summary.phase != Phase::Deleting,
             warnings: warnings(conditions, has_details),
+            unknown: [ENDPOINT_REACHABLE, CONTROLLERS_RUNNING, WRITES_ACCEPTED]
+                .into_iter()
+                .filter_map(|check| find(conditions, check))
+                .filter(|check| check.status == "Unknown" && !check.message.is_empty())
+                .collect(),
             etcd,
             ready_machines: ready.len(),
             spares: listed - ready.len() - unready.len(),
             unready_machines: unready,
-            to_boot: to_set_up(facts, servers)
-                .filter_map(|name| name.parse().ok())
+            to_boot: due
+                .filter_map(|machine| machine.name.parse().ok())
                 .collect(),
             missing_secrets: secrets.map(|secrets| {
                 let expected = expected_secrets(&view.control_plane).into_iter();
                 expected.filter(|name| !secrets.contains(name)).collect()
             }),
-            concerns: advice(true),
+            concerns: concerns.map(Finding::in_one_line).collect(),
+            health,
             summary,
             findings,
             machines,
@@ -132,52 +128,23 @@ fn warnings(conditions: &[Condition], has_details: bool) -> Vec<&Condition> {
 
 /// The state of a control plane, what happens next and what a person has to do.
 pub fn summary(view: &View) -> Summary {
-    Report::of(&Facts::new(
-        view,
-        &[],
-        &Probes::default(),
-        &Flags::default(),
-    ))
-    .summary
+    Report::of(&Facts::new(view, [], &Probes::default(), &Flags::default())).summary
 }
 
-/// The summary without its action. The `worst` finding may show that the status is stale.
-fn state(view: &View, worst: Option<&Finding>) -> Summary {
-    let cause = worst.map(|it| it.cause);
-    let phase = match cause {
-        Some(Cause::DatabaseFull) => Phase::DatabaseFull,
-        Some(Cause::DataCorrupt) => Phase::DataCorrupt,
-        Some(
-            Cause::WebhookDown | Cause::WritesDenied | Cause::EndpointDown | Cause::OperatorDown,
-        ) => Phase::Stalled,
-        _ => view.phase(),
+/// Says in the words of a control plane what the `summary` says of any kind. `cause` is that of the worst finding.
+fn in_own_words(view: &View, cause: Option<Cause>, summary: Summary) -> Summary {
+    let says = |(is, next): (&str, &str)| Summary {
+        is: is.to_owned(),
+        next: next.to_owned(),
+        ..summary.clone()
     };
-    let general = general(
-        &view.control_plane,
-        phase,
-        view.conditions(),
-        view.members(),
-    );
-    let says = |(is, next)| phase.says(is, next, "");
-    match (cause, phase) {
-        (Some(Cause::WebhookDown | Cause::WritesDenied), _) => says((
-            "refusing writes",
-            "nothing is repaired, renewed or backed up",
-        )),
-        (Some(Cause::OperatorDown), _) => says((
-            "not being managed",
-            "nothing is repaired, renewed or backed up",
-        )),
-        (Some(Cause::EndpointDown), _) => says((
-            "not reachable at its endpoint",
-            "its clients fail until that is repaired",
-        )),
-        (_, Phase::Stalled) => stalled(view, general),
-        (_, Phase::Ready) => rotating(view, general),
+    match (cause, summary.phase) {
+        (_, Phase::Stalled) => stalled(view, summary),
+        (_, Phase::Ready) => rotating(view, summary),
         (_, Phase::Changing) | (Some(Cause::RollingOut | Cause::Joining), Phase::Degraded) => {
             rotating(view, says(changing(view, cause)))
         }
-        _ => in_words(view, phase).map_or(general, says),
+        (_, phase) => in_words(view, phase).map_or(summary.clone(), says),
     }
 }
 
@@ -243,10 +210,8 @@ fn in_words(view: &View, phase: Phase) -> Option<(&str, &str)> {
 
 /// A change is on its way to the machines, or etcd's members change.
 fn changing(view: &View, cause: Option<Cause>) -> (&str, &str) {
-    let restore = find(view.etcd_conditions(), ETCD_HEALTHY)
-        .filter(|it| Reason::of(it) == Some(Reason::Restoring));
     match (true_reason(view.conditions(), RECONCILING), cause) {
-        _ if let Some(restore) = restore => ("being restored", &restore.message),
+        _ if let Some(step) = restore_step(view.etcd_conditions()) => ("being restored", step),
         (Some(Reason::AwaitingWindow), _) => (
             "waiting for a maintenance window",
             "the next machine changes when it opens",

@@ -1,5 +1,6 @@
-//! What the status of an EtcdCluster means.
+//! The verdict on an EtcdCluster, and its members in numbers.
 
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use seedbed_core::conditions::{
     Clauses, ETCD_HEALTHY, MEMBERSHIP_SETTLED, PAUSED, Reason, STALLED, is_stalled_outside_rollout,
@@ -8,27 +9,55 @@ use seedbed_core::conditions::{
 use seedbed_core::crd::{EtcdCluster, EtcdClusterStatus, MemberRole, MemberStatus};
 use serde::Serialize;
 
-use super::{Outcome, Summary, find, general, is_false, message, phase};
+use crate::probes::Probes;
+use crate::rules::{Object, of_etcd_cluster, unless_stale};
+use crate::{Flags, Outcome, Shell, Verdict, find, is_false, message, progress};
 
-/// The health of the cluster, what happens next and what a person has to do.
-pub fn summary(cluster: &EtcdCluster, status: &EtcdClusterStatus) -> Summary {
-    let (observed, conditions) = (status.observed_generation, &status.conditions[..]);
-    let phase = phase(cluster, observed, conditions, Some(conditions));
-    let health = message(conditions, ETCD_HEALTHY).unwrap_or("nothing is known yet");
-    Summary {
-        is: health.to_owned(),
-        ..general(cluster, phase, conditions, &status.members)
-    }
+pub fn verdict(cluster: &EtcdCluster, probes: &Probes, flags: &Flags, now: Timestamp) -> Verdict {
+    let (status, conditions) = (cluster.status.as_ref(), conditions(cluster));
+    let object = Object {
+        object: cluster,
+        noun: "the etcd cluster",
+        conditions,
+        progress: progress(
+            cluster,
+            status.and_then(|status| status.observed_generation),
+            conditions,
+        ),
+        shell: &Shell::in_seed(cluster, flags),
+    };
+    let findings = unless_stale(of_etcd_cluster(&object), &object, probes, now);
+    let mut verdict = Verdict::of(findings, object.progress, conditions);
+    state(cluster).clone_into(&mut verdict.summary.is);
+    verdict
 }
 
-/// Whether the members are as desired and their machines need no change.
+/// Its members in a few words.
+pub fn state(cluster: &EtcdCluster) -> &str {
+    message(conditions(cluster), ETCD_HEALTHY).unwrap_or("nothing is known yet")
+}
+
+fn conditions(cluster: &EtcdCluster) -> &[Condition] {
+    cluster
+        .status
+        .as_ref()
+        .map_or(&[], |status| &status.conditions)
+}
+
+/// What an EtcdRestore does now, by the conditions of its cluster.
+pub(crate) fn restore_step(conditions: &[Condition]) -> Option<&str> {
+    let health = find(conditions, ETCD_HEALTHY)?;
+    (Reason::of(health) == Some(Reason::Restoring)).then_some(&health.message)
+}
+
+/// Whether the members are as desired and their machines need no change, for the exit code of `seedbed explain`.
 pub fn outcome(cluster: &EtcdCluster) -> Outcome {
     let Some(status) = &cluster.status else {
         return Outcome::InProgress;
     };
     let conditions = &status.conditions[..];
     let health = find(conditions, ETCD_HEALTHY).and_then(Reason::of);
-    let needs_action = health.is_some_and(Reason::stops_writes)
+    let needs_action = health.is_some_and(Reason::is_of_outage)
         || is_stalled_outside_rollout(conditions)
         || is_true(conditions, PAUSED);
     let members = Outcome::of(needs_action, is_true(conditions, MEMBERSHIP_SETTLED));

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use seedbed_core::crd::FailingPod;
 use seedbed_core::domain::HostPort;
+pub use seedbed_core::workload::refusal::Refusal;
 use serde::Serialize;
 
 /// Whatever was not tried, or not allowed, is left out.
@@ -12,6 +13,8 @@ use serde::Serialize;
 pub struct Probes {
     pub operator: Operator,
     pub endpoint: Option<Port>,
+    /// The endpoint was also tried from a server.
+    pub has_relay: bool,
     /// Why the cluster refuses the operator's writes, with the API server's message.
     pub refusal: Option<(Refusal, String)>,
     /// By the name of the machine.
@@ -81,21 +84,6 @@ pub enum Port {
     Hangs,
     /// Not even the kernel answers. That may be a firewall.
     Silent,
-}
-
-pub enum Refusal {
-    /// etcd's alarm NOSPACE.
-    Full,
-    /// etcd's alarm CORRUPT.
-    Corrupt,
-    /// An admission webhook gives no answer.
-    Webhook {
-        name: String,
-        /// `KIND/NAME` of the object that lists it.
-        configuration: Option<String>,
-    },
-    /// A webhook or a policy says no.
-    Denied,
 }
 
 #[derive(Serialize)]

@@ -28,7 +28,7 @@ fn view(object: Value) -> View {
 
 fn report(view: &View) -> Value {
     let (probes, flags) = Default::default();
-    json!(Report::of(&Facts::new(view, &[], &probes, &flags)))
+    json!(Report::of(&Facts::new(view, [], &probes, &flags)))
 }
 
 fn summaries(object: &Value) -> [Summary; 3] {
@@ -36,8 +36,14 @@ fn summaries(object: &Value) -> [Summary; 3] {
     let pool: NodePool = minimal::node_pool(object.clone());
     [
         control_plane::summary(&view(object.clone())),
-        etcd_cluster::summary(&cluster, cluster.status.as_ref().unwrap()),
-        node_pool::summary(&pool, pool.status.as_ref().unwrap()),
+        etcd_cluster::verdict(
+            &cluster,
+            &Default::default(),
+            &Flags::default(),
+            Timestamp::UNIX_EPOCH,
+        )
+        .summary,
+        node_pool::verdict(&pool, None).summary,
     ]
 }
 

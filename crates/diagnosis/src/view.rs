@@ -1,4 +1,4 @@
-//! The objects of one control plane, as a command has read them.
+//! The objects of one control plane, as the operator or a command has read them.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -6,6 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
+use seedbed_core::conditions::is_stalled_outside_rollout;
 use seedbed_core::conditions::set_backed_up;
 use seedbed_core::conditions::{Conditions, Reason};
 use seedbed_core::crd::{
@@ -19,8 +20,8 @@ use seedbed_core::resolve::control_plane::endpoint::Endpoints;
 use seedbed_core::rollout::PlanStep;
 use serde::Serialize;
 
-use super::etcd_cluster::Health;
-use super::{Phase, phase};
+use super::etcd_cluster::{Health, restore_step};
+use super::{Phase, progress};
 
 /// Everything that is shown of one control plane.
 pub struct View {
@@ -36,55 +37,80 @@ pub struct View {
 }
 
 impl View {
+    /// Without its Secrets, which only `seedbed status` lists.
+    #[doc(hidden)]
+    pub fn new(
+        control_plane: ControlPlane,
+        etcd: Result<Option<EtcdCluster>, String>,
+        now: Timestamp,
+    ) -> Self {
+        Self {
+            control_plane,
+            etcd,
+            secrets: Err("not requested".to_owned()),
+            now,
+        }
+    }
+
     /// `<namespace>/<name>`.
     pub fn name(&self) -> String {
         let namespace = self.control_plane.namespace().unwrap_or_default();
         format!("{namespace}/{}", self.control_plane.name_any())
     }
 
+    #[doc(hidden)]
     pub fn status(&self) -> Option<&ControlPlaneStatus> {
         self.control_plane.status.as_ref()
     }
 
+    #[doc(hidden)]
     pub fn conditions(&self) -> &[Condition] {
         self.status().map_or(&[], |status| &status.conditions)
     }
 
+    #[doc(hidden)]
     pub fn etcd_cluster(&self) -> Option<&EtcdCluster> {
         self.etcd.as_ref().ok()?.as_ref()
     }
 
+    #[doc(hidden)]
     pub fn etcd_status(&self) -> Option<&EtcdClusterStatus> {
         self.etcd_cluster()?.status.as_ref()
     }
 
     /// The members of its etcd.
+    #[doc(hidden)]
     pub fn members(&self) -> &[MemberStatus] {
         self.etcd_status().map_or(&[], |etcd| &etcd.members)
     }
 
     /// The rotation of keys that is under way.
+    #[doc(hidden)]
     pub fn rotation(&self) -> Option<&RotationStatus> {
         self.status()?.certificates.as_ref()?.rotation.as_ref()
     }
 
     /// Whether too few machines serve. After a restore, and while a cluster grows, they join one at a time.
+    #[doc(hidden)]
     pub fn is_short(&self) -> bool {
         i32::try_from(self.machines().count())
             .is_ok_and(|serving| serving < self.control_plane.spec.replicas)
     }
 
+    #[doc(hidden)]
     pub fn machines(&self) -> impl Iterator<Item = &MachineStatus> {
         serving(&self.control_plane)
     }
 
     /// The machine whose release a rollout has requested, until it is back.
+    #[doc(hidden)]
     pub fn reimaged(&self) -> Option<&str> {
         let rollout = self.status()?.rollout.as_ref()?;
         let machine = rollout.machine.as_deref();
         machine.filter(|_| rollout.step == Some(RolloutStep::Replace))
     }
 
+    #[doc(hidden)]
     pub fn changes_in_place(&self) -> bool {
         let rollout = self.status().and_then(|status| status.rollout.as_ref());
         // Members may really change while a rollout is held.
@@ -99,18 +125,27 @@ impl View {
             == Some(RolloutStrategy::InPlace)
     }
 
+    #[doc(hidden)]
     pub fn rollout(&self) -> Option<&RolloutStatus> {
         self.status()?.rollout.as_ref()
     }
 
+    #[doc(hidden)]
     pub fn etcd_conditions(&self) -> &[Condition] {
         self.etcd_status().map_or(&[], |etcd| &etcd.conditions)
     }
 
-    pub fn phase(&self) -> Phase {
+    /// What the operator does with the control plane and with its etcd.
+    pub(crate) fn progress(&self) -> Phase {
         let observed = self.status().and_then(|status| status.observed_generation);
-        let etcd = self.etcd.is_ok().then(|| self.etcd_conditions());
-        phase(&self.control_plane, observed, self.conditions(), etcd)
+        match progress(&self.control_plane, observed, self.conditions()) {
+            own @ (Phase::Deleting | Phase::Paused | Phase::Unseen | Phase::Stalled) => own,
+            _ if restore_step(self.etcd_conditions()).is_some() => Phase::Changing,
+            _ if self.etcd.is_err() || is_stalled_outside_rollout(self.etcd_conditions()) => {
+                Phase::EtcdStalled
+            }
+            own => own,
+        }
     }
 }
 
@@ -247,11 +282,16 @@ impl<'a> Backups<'a> {
         self.status?.last_time.as_ref()?.parse().ok()
     }
 
-    /// Why the last one has failed, or that it is overdue.
     pub fn problem(&self) -> Option<&str> {
-        let condition = self.condition.as_ref()?;
-        let reason = Reason::of(condition)?;
-        matches!(reason, Reason::BackupFailed | Reason::BackupOverdue)
-            .then_some(&*condition.message)
+        backup_problem(self.condition.as_ref()?)
     }
+}
+
+/// Why the last backup has failed, or that it is overdue, by the condition `BackedUp`.
+pub(crate) fn backup_problem(condition: &Condition) -> Option<&str> {
+    matches!(
+        Reason::of(condition)?,
+        Reason::BackupFailed | Reason::BackupOverdue
+    )
+    .then_some(&*condition.message)
 }

@@ -15,6 +15,7 @@ use seedbed_core::resolve::control_plane::endpoint::Endpoints;
 use seedbed_core::rollout::MachineAnswers;
 use seedbed_core::rollout::group::{ApiServerState, GroupMachine, NodeState, Role};
 
+use super::checks::Checked;
 use crate::machine_secrets::plan::Revisions;
 
 /// What the status says of the keys.
@@ -70,6 +71,7 @@ pub struct Live {
     pub addons: Vec<AddonStatus>,
     /// What applications depend on.
     pub system: SystemPods,
+    pub checked: Checked,
     /// The operator runs in this cluster.
     pub is_self_hosted: bool,
     /// What went wrong in the workload cluster, for people.

@@ -6,6 +6,7 @@ use seedbed_core::crd::{EtcdCluster, MachineStatus, MemberSlot, RolloutStatus, R
 use seedbed_core::domain::{self, Machine, NodeName, untrusted};
 use seedbed_core::objects::ledger;
 use seedbed_core::pki::secret_names;
+use seedbed_core::workload::NodeView;
 
 use super::live::Live;
 
@@ -27,6 +28,11 @@ pub fn row(
 ) -> MachineStatus {
     let node = live.node(&machine.name);
     let api_server_ready = live.is_ready(&machine.name);
+    let is_kubelet_down = match live.answers.account(&machine.name) {
+        Some(account) => account.is_kubelet_down(),
+        // It would report to the API server beside it.
+        None => api_server_ready && node.is_some_and(NodeView::is_silent),
+    };
     MachineStatus {
         name: machine.name.to_string(),
         secret_name: Some(secret_names::machine_config(
@@ -35,6 +41,10 @@ pub fn row(
         )),
         api_server_ready: Some(api_server_ready),
         node_ready: Some(node.is_some_and(|node| node.ready)),
+        kubelet_down: is_kubelet_down.then_some(true),
+        disk_pressure: node
+            .is_some_and(NodeView::has_disk_pressure)
+            .then_some(true),
         kubelet_version: node.map(|node| node.kubelet_version.clone()),
         message: awaited(machine, live).map(|text| untrusted(&text, Bound::RowMessage.limit())),
         running_revision: live.machine(machine).revision().map(str::to_owned),

@@ -14,6 +14,7 @@ use seedbed_core::pki::KeyPair;
 use seedbed_core::pki::rotation::Edit;
 use seedbed_core::pki::rotation::steps::StoredKeys;
 
+use super::checks::Checks;
 use crate::context::ObjectContext;
 use crate::kept;
 use crate::machine_secrets::plan::{HeldBack, Revisions};
@@ -61,6 +62,7 @@ pub struct Memory {
     pub(super) rewrite: Expiring<((i32, Edit), Rewrite)>,
     /// The copies of its keys.
     pub kept: kept::Memory,
+    pub(super) checks: Checks,
     pub status: StatusChange,
 }
 

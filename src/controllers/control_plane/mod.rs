@@ -7,6 +7,7 @@
 mod act;
 mod addon_rows;
 mod addons;
+mod checks;
 mod endpoint;
 mod etcd;
 mod images;
@@ -54,6 +55,7 @@ use super::kept;
 use super::published_spec::Refused;
 use super::self_hosted;
 use super::unchanged::Unchanged;
+use super::verdict;
 use super::write_status::write_status;
 use crate::fair_limit::Permit;
 
@@ -189,9 +191,12 @@ async fn look_after(
     };
     let followed = Box::pin(rotation::follow(&published, &live, cluster));
     live.keys = permit.while_waiting(followed).await?;
+    let checked = Box::pin(checks::look(&published, &live));
+    live.checked = permit.while_waiting(checked).await;
     let (memory, now) = (&context.memory.machines, context.clock.monotonic());
     let age = found.agents.as_ref().map(|_| memory.age_of_reports(now));
-    let longest = requeue::longest(age.unwrap_or_default());
+    let longest = requeue::longest(age.unwrap_or_default())
+        .min(live.checked.requeue.unwrap_or(Duration::MAX));
     let probed = Probed {
         live,
         held: found.held.clone(),
@@ -215,7 +220,8 @@ async fn update_status(
         refused,
         now: context.clock.now(),
     };
-    let (said, stored) = (status::status(&facts), object.status.as_ref());
+    let (mut said, stored) = (status::status(&facts), object.status.as_ref());
+    verdict::add(object, progress.etcd(), &mut said, context);
     let fence = status::fence(stored, &said.0);
     write_status(object, stored, &said, fence, context).await?;
     // The status also has it while nobody renews them: the object is paused, or its spec is wrong.

@@ -8,9 +8,10 @@ use seedbed_clients::kube_ext::events::EventSpec;
 use seedbed_clients::kube_ext::owner::is_controlled_by;
 use seedbed_core::conditions::set_backed_up;
 use seedbed_core::conditions::{
-    AGENTS_CONNECTED, AVAILABLE, CERTIFICATES_VALID, Cause, Conditions, ETCD_HEALTHY,
-    MACHINE_CONFIGS_PUBLISHED, MEMBERSHIP_SETTLED, PAUSED, READY, RECONCILING, Reason, STALLED,
-    State, UP_TO_DATE, first_to_expire, is_true, without_probes,
+    AGENTS_CONNECTED, AVAILABLE, CERTIFICATES_VALID, CONTROLLERS_RUNNING, Cause, Conditions,
+    ENDPOINT_REACHABLE, ETCD_HEALTHY, MACHINE_CONFIGS_PUBLISHED, MEMBERSHIP_SETTLED, PAUSED, READY,
+    RECONCILING, Reason, STALLED, State, UP_TO_DATE, WRITES_ACCEPTED, first_to_expire, is_true,
+    without_probes,
 };
 use seedbed_core::crd::{
     BackupStatus, ControlPlane, ControlPlaneStatus, EtcdCluster, MachineStatus, RotationPhase,
@@ -43,6 +44,9 @@ const TYPES: &[&str] = &[
     MACHINE_CONFIGS_PUBLISHED,
     UP_TO_DATE,
     PAUSED,
+    ENDPOINT_REACHABLE,
+    CONTROLLERS_RUNNING,
+    WRITES_ACCEPTED,
 ];
 /// Conditions that `Ready` depends on.
 const NEEDED: [&str; 4] = [
@@ -68,7 +72,7 @@ pub struct Facts<'a> {
     pub now: Timestamp,
 }
 
-/// The desired status, and events about what has changed.
+/// The desired status before its verdict, and events about what no condition shows.
 pub fn status(facts: &Facts<'_>) -> (ControlPlaneStatus, Vec<EventSpec>) {
     let stored = facts.object.status.clone().unwrap_or_default();
     let generation = facts.object.metadata.generation;
@@ -81,7 +85,7 @@ pub fn status(facts: &Facts<'_>) -> (ControlPlaneStatus, Vec<EventSpec>) {
         backup.as_ref(),
         facts.now,
     );
-    let mut events = conditions.events(&stored.conditions);
+    let mut events = Vec::new();
     let mut status = ControlPlaneStatus {
         observed_generation: generation,
         conditions: conditions.merged(&stored.conditions, generation, facts.now),
@@ -181,6 +185,7 @@ fn of_the_machines(
     status.components.clone_from(&live.system.components);
     status.unenforced_network_policies = live.system.has_unenforced_policies.then_some(true);
     status.virtual_ip.clone_from(&live.virtual_ip);
+    live.checked.report_webhook(status);
     status.self_hosted = live.is_self_hosted.then_some(true);
     if let Some(next) = &probed.rollout {
         status.rollout.clone_from(&next.decision.record);
@@ -352,6 +357,7 @@ fn published(conditions: &mut Conditions, facts: &Facts<'_>, resolved: &Resolved
         unmanaged_etcd_health(conditions, live);
     }
     agents_connected(conditions, &live.answers.agents);
+    live.checked.report(conditions);
     up_to_date(conditions, control_plane, live, probed.upgrade());
     let mut lacking: Vec<String> = lacking(&control_plane.machines, live);
     let members = etcd.filter(|_| control_plane.etcd.stacked().is_some());

@@ -40,8 +40,9 @@ pub use plan::keyspaces::shared;
 #[cfg(test)]
 pub use plan::keyspaces::tests::recorded_of;
 pub use plan::membership::words as operation_in_words;
+use seedbed_core::conditions::EventSpec;
 use seedbed_core::conditions::first_to_expire;
-use seedbed_core::crd::EtcdCluster;
+use seedbed_core::crd::{EtcdCluster, EtcdClusterStatus};
 use seedbed_core::objects::etcd_cluster::{orphaned, owner};
 use seedbed_core::objects::hold::Hold;
 use seedbed_core::objects::ledger_backup::ledger_text;
@@ -54,6 +55,7 @@ use self::plan::rollout::pause;
 use self::plan::{BackupWrite, Members, Plan};
 use super::error::Error;
 use super::kept;
+use super::verdict;
 use super::write_status::{Fence, write_status};
 use crate::fair_limit::Permit;
 
@@ -70,18 +72,17 @@ pub async fn reconcile(
     permit: &mut Permit,
     context: &Context<'_>,
 ) -> Result<Duration, Error> {
-    let stored = cluster.status.as_ref();
     context.memory.chores.note(&cluster, context);
     if let Some(hold) = Hold::of(&*cluster, cluster.spec.paused) {
         context.memory.kept.forget();
         context.forget_backup();
         let said = status::paused(&cluster, &hold, context.clock.now());
-        write_status(&*cluster, stored, &said, Fence::ResourceVersion, context).await?;
+        write(&cluster, said, context).await?;
         return Ok(IDLE_PERIOD);
     }
     if let Some(why) = orphaned(&cluster) {
         let said = status::halted(&cluster, &why, context.clock.now());
-        write_status(&*cluster, stored, &said, Fence::ResourceVersion, context).await?;
+        write(&cluster, said, context).await?;
         return Ok(HELD_PERIOD);
     }
     if let Some(restore) = cluster.annotations().get(names::ANNOTATION_RESTORING) {
@@ -115,8 +116,7 @@ pub async fn reconcile(
     if let Some(machines) = machines.filter(|machines| machines.holds_membership()) {
         let cluster = &*observed.cluster;
         let said = status::standalone::held(cluster, machines, context.clock.now());
-        let stored = cluster.status.as_ref();
-        write_status(cluster, stored, &said, Fence::ResourceVersion, context).await?;
+        write(cluster, said, context).await?;
         return Ok(HELD_PERIOD);
     }
     let (mut stored, mut changed) = update_status(&observed, &plan, machines, context).await?;
@@ -197,10 +197,8 @@ async fn update_status(
         .memory
         .chores
         .report(&observed.cluster, &mut said.0, context);
-    // The ledger must never go back to an older copy.
     let read = &*observed.cluster;
-    let stored = read.status.as_ref();
-    let written = write_status(read, stored, &said, Fence::ResourceVersion, context).await?;
+    let written = write(read, said, context).await?;
     if !founds {
         act::write_backup(observed, plan, context).await?;
     }
@@ -212,4 +210,21 @@ async fn update_status(
         stored.status = written.status;
     }
     Ok((stored, changed))
+}
+
+/// Writes a status with its verdict, under the version that was read: the ledger must never go back to an older copy.
+async fn write(
+    cluster: &EtcdCluster,
+    mut status_and_events: (EtcdClusterStatus, Vec<EventSpec>),
+    context: &Context<'_>,
+) -> Result<Option<EtcdCluster>, Error> {
+    verdict::add(cluster, None, &mut status_and_events, context);
+    write_status(
+        cluster,
+        cluster.status.as_ref(),
+        &status_and_events,
+        Fence::ResourceVersion,
+        context,
+    )
+    .await
 }

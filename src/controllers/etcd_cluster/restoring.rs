@@ -10,7 +10,6 @@ use seedbed_core::objects::names::ANNOTATION_RESTORING;
 use super::memory::Context;
 use super::status;
 use crate::error::Error;
-use crate::write_status::{Fence, write_status};
 
 /// Reports the restore of this name, or removes its annotation if somebody has deleted it halfway.
 pub async fn hold(
@@ -24,10 +23,7 @@ pub async fn hold(
     let found = found.map_err(Error::api("reading an EtcdRestore"))?;
     if found.is_some_and(|found| found.phase().is_under_way()) {
         let said = status::restoring(cluster, restore, context.clock.now());
-        let stored = cluster.status.as_ref();
-        return write_status(cluster, stored, &said, Fence::ResourceVersion, context)
-            .await
-            .map(drop);
+        return super::write(cluster, said, context).await.map(drop);
     }
     let mut released = cluster.clone();
     released.annotations_mut().remove(ANNOTATION_RESTORING);

@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 pub use members::SMALL_DB_BYTES;
 use seedbed_clients::kube_ext::events::EventSpec;
+use seedbed_core::conditions::State;
 use seedbed_core::conditions::set_backed_up;
 use seedbed_core::conditions::{
     AVAILABLE, BACKED_UP, Conditions, ETCD_HEALTHY, EventReason, FOUNDED, MEMBERSHIP_SETTLED,
@@ -21,7 +22,7 @@ use seedbed_core::objects::hold::Hold;
 use seedbed_core::objects::{adopted, names};
 
 use self::members::rows;
-use self::progress::{is_whole, progress, trouble};
+use self::progress::{has_quorum, is_whole, progress, trouble};
 use super::machines::Machines;
 use super::observed::Observed;
 use super::plan::Plan;
@@ -42,7 +43,7 @@ const TYPES: &[&str] = &[
     PAUSED,
 ];
 
-/// The desired status, and events about what has changed.
+/// The desired status before its verdict, and events about what no condition shows.
 pub fn status(
     observed: &Observed,
     plan: &Plan,
@@ -60,9 +61,8 @@ pub fn status(
         }
         standalone::set_ready(&mut conditions);
     }
-    let mut events = conditions.events(&stored.conditions);
     let membership = plan.members.membership();
-    events.extend(membership.into_iter().flat_map(steps));
+    let mut events = Vec::from_iter(membership.into_iter().flat_map(steps));
     let ledger = stored.ledger.as_ref();
     let keyspaces = ledger.map_or(&[][..], |ledger| &ledger.keyspaces);
     events.extend(standalone::keyspace_events(
@@ -82,7 +82,6 @@ pub fn status(
         observed_generation: generation,
         conditions: conditions.merged(&stored.conditions, generation, now),
         cluster_id: plan.cluster_id.map(|id| id.to_string()),
-        revision: stored.revision,
         lost_revision: match membership {
             Some(membership) => membership.lost_revision,
             None => stored.lost_revision,
@@ -105,8 +104,6 @@ pub fn status(
             None => stored.rollout.clone(),
         },
         adopted,
-        backup: stored.backup.clone(),
-        kept: stored.kept.clone(),
         operator_lease: machines
             .and(seedbed_clients::runtime::lease::OWN.get())
             .cloned(),
@@ -116,6 +113,7 @@ pub fn status(
             None => stored.pending_operation.clone(),
         },
         decisions: with_new_decisions(&stored.decisions, new_decisions),
+        ..stored.clone()
     };
     // A revision that has grown is no reason to write. One that has gone back, and was accepted, is.
     if status != stored || revision < stored.revision {
@@ -205,14 +203,13 @@ pub fn with_conditions(
         stored.backup.as_ref(),
         now,
     );
-    let events = conditions.events(&stored.conditions);
     let generation = cluster.metadata.generation;
     let status = EtcdClusterStatus {
         observed_generation: generation,
         conditions: conditions.merged(&stored.conditions, generation, now),
         ..stored
     };
-    (status, events)
+    (status, Vec::new())
 }
 
 fn conditions(observed: &Observed, plan: &Plan, stored: &EtcdClusterStatus) -> Conditions {
@@ -234,14 +231,19 @@ fn conditions(observed: &Observed, plan: &Plan, stored: &EtcdClusterStatus) -> C
             (true, None) => conditions.set(RECONCILING, false, Reason::Idle, text.clone()),
         }
     }
-    let serves = plan.voters > 0 && plan.healthy >= quorum(plan.voters);
+    let serves = has_quorum(plan);
     let when = |serves: bool| match serves {
         true => (Reason::AsDesired, String::new()),
         false => (reason, text.clone()),
     };
     let (why, words) = when(serves);
     conditions.set(AVAILABLE, serves, why, words.clone());
-    conditions.set(QUORUM_HEALTHY, serves, why, words);
+    let quorum = if why == Reason::StateUnknown {
+        State::Unknown
+    } else {
+        serves.into()
+    };
+    conditions.set(QUORUM_HEALTHY, quorum, why, words);
     let (why, words) = when(plan.cluster_id.is_some());
     conditions.set(FOUNDED, plan.cluster_id.is_some(), why, words);
     odd_members(&mut conditions, plan);

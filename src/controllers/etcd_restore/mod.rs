@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use kube::ResourceExt;
 use seedbed_clients::agent::orders::{self, OrderError};
+use seedbed_core::conditions::serves_unseen;
 use seedbed_core::crd::{EtcdRestore, RestorePhase, RestorePlan};
 use seedbed_core::machine::restore::RestoreTask;
 use seedbed_core::objects::names;
@@ -78,6 +79,13 @@ async fn propose(
         source::expire_identity(observed, backup).await?;
     }
     observe::check_turn(observed).await?;
+    let status = observed
+        .control_plane
+        .as_ref()
+        .and_then(|object| object.status.as_ref());
+    if status.is_some_and(|status| serves_unseen(&status.conditions)) {
+        return Err(Stop::At(plan::WOULD_SPLIT.to_owned()));
+    }
     let source = match &restore.spec.source.backup {
         None => Source::Survivors,
         Some(backup) => match source::proven(observed, backup, before).await {

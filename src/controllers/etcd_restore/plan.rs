@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use aws_lc_rs::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 use jiff::Timestamp;
 use kube::ResourceExt;
+use seedbed_core::conditions::{QUORUM_HEALTHY, is_true};
 use seedbed_core::crd::{
     EtcdCluster, EtcdRestore, RestoreMachine, RestorePhase, RestorePlan, RestoreRole,
 };
@@ -136,9 +137,9 @@ pub fn propose(
             |machine: &&Seen| !lost.contains(&machine.name) && !marked.contains(&machine.name);
         let fit: Vec<&Seen> = machines.iter().filter(is_fit).collect();
         let seen = cluster.status.as_ref().and_then(|status| status.revision);
+        check_quorum(cluster, machines, &source)?;
         let (founder, mut plan) = match source {
             Source::Survivors => {
-                check_quorum_is_lost(cluster, machines)?;
                 let (founder, revision) = newest(&fit)?;
                 (founder, of_survivor(&founder.name, revision, seen))
             }
@@ -221,16 +222,23 @@ fn old_members(machines: &[Seen]) -> Result<Vec<RestoreMachine>, Proposal> {
     members.map(row).collect()
 }
 
-/// The status may be some seconds old, so members also have to listen now.
-fn check_quorum_is_lost(cluster: &EtcdCluster, machines: &[Seen]) -> Result<(), Proposal> {
-    let voters = ledger::founded(Some(cluster)).map_or(0, |of| ledger::voters(of).count());
-    let healthy = cluster
+/// Why a cluster that still has a quorum behind a broken network is not restored.
+pub const WOULD_SPLIT: &str = "etcd has a quorum, and is only unreachable from the seed, so a restore would split the cluster; \
+    repair the route or the firewall between the seed and the machines";
+
+/// The status may be some seconds old, so a member also has to listen now.
+fn check_quorum(cluster: &EtcdCluster, machines: &[Seen], source: &Source) -> Result<(), Proposal> {
+    let conditions = cluster
         .status
         .as_ref()
-        .and_then(|status| status.ready_replicas);
-    let healthy = usize::try_from(healthy.unwrap_or(0)).unwrap_or(0);
+        .map_or(&[][..], |status| &status.conditions);
     let listening = machines.iter().filter(|machine| machine.runs_etcd).count();
-    if healthy.min(listening) < quorum(voters) {
+    let voters = ledger::founded(Some(cluster)).map_or(0, |of| ledger::voters(of).count());
+    if !is_true(conditions, QUORUM_HEALTHY) || listening == 0 {
+        return Ok(());
+    } else if listening < quorum(voters) {
+        return Err(Proposal::Blocked(WOULD_SPLIT.to_owned()));
+    } else if !matches!(source, Source::Survivors) {
         return Ok(());
     }
     Err(Proposal::Blocked(

@@ -18,6 +18,7 @@ use serde::Serialize;
 pub(crate) use self::keep::keep;
 pub(crate) use self::take_back::take_back;
 use super::memory::Expiring;
+use crate::verdict::Diagnosed;
 
 /// What is remembered of an object's copies between reconciles.
 #[derive(Default)]
@@ -40,6 +41,7 @@ impl Memory {
 pub(crate) trait Stored:
     Keyed<Status: Serialize + PartialEq + AsRef<[Condition]>>
     + Resource<Scope = NamespaceResourceScope>
+    + Diagnosed<Judged = <Self as Keyed>::Status>
     + Foreign
     + Debug
 {
@@ -48,6 +50,7 @@ pub(crate) trait Stored:
 impl<K> Stored for K where
     K: Keyed<Status: Serialize + PartialEq + AsRef<[Condition]>>
         + Resource<Scope = NamespaceResourceScope>
+        + Diagnosed<Judged = <K as Keyed>::Status>
         + Foreign
         + Debug
 {

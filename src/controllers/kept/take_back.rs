@@ -33,6 +33,7 @@ use crate::fair_limit::Permit;
 use crate::machine_secrets::plan::Blocked;
 use crate::machines::served::{ETCD_PORTS, served_by};
 use crate::owned_secrets::{self, OwnedSecrets, metadata, owner_reference};
+use crate::verdict;
 use crate::write_status::{Fence, write_status};
 
 /// Copies are listed again after this time, because people delete them.
@@ -461,12 +462,11 @@ async fn report<K: Stored>(
     conditions.set_ready(&[]);
     let stored = object.stored_status();
     let before = stored.map_or(&[][..], AsRef::as_ref);
-    let mut events = conditions.events(before);
-    events.extend(event);
     let (generation, merged, _) = K::fields(&mut status);
     *generation = object.meta().generation;
     *merged = conditions.merged(before, *generation, context.clock.now());
-    let said = (status, events);
+    let mut said = (status, Vec::from_iter(event));
+    verdict::add(object, None, &mut said, context);
     let written = write_status(object, stored, &said, Fence::ResourceVersion, context).await;
     written.map(drop)
 }

@@ -141,6 +141,27 @@ impl AgentTrust {
         let may_write = context.leadership.fence();
         AgentClient::dial(context.dialer(), &server, may_write, has_answered).await
     }
+
+    /// For the agent of a server, without trying its port first.
+    pub fn client_at(
+        &self,
+        at: HostPort,
+        namespace: &str,
+        context: &Context,
+    ) -> Option<AgentClient> {
+        let server = Server {
+            at: &at,
+            name: None,
+            ca_pem: &self.ca_pem,
+            identity: &self.identity,
+            namespace,
+        };
+        let client = context
+            .dialer()
+            .client(&server, context.leadership.fence())
+            .ok()?;
+        Some(AgentClient::new(client, at))
+    }
 }
 
 /// Where the agent of a machine listens.

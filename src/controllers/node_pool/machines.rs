@@ -1,11 +1,18 @@
 //! The listed workers of a pool, for the driver of machines.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
 use futures::future::BoxFuture;
+use futures::future::join_all;
 use k8s_openapi::api::core::v1::Node;
 use kube::Client;
+use seedbed_core::domain::HostPort;
 use seedbed_core::domain::NodeName;
 use seedbed_core::machine::{BOOTSTRAP_KUBECONFIG, LackingFile, MachineSpec};
 use seedbed_core::pki::{Ca, secret_names, state};
+use seedbed_core::rollout::group::MachineGroup;
 
 use super::memory::Context;
 use super::nodes::reconcile_nodes;
@@ -17,6 +24,7 @@ use crate::error::{Error, Stop};
 use crate::fair_limit::Permit;
 use crate::following;
 use crate::machines::agents::AgentTrust;
+use crate::machines::served::KUBELET_PORT;
 use crate::machines::{Driver, Servers, Source};
 
 /// Probes the machines of a pool whose Secrets and tokens are in place, reconciles their Nodes, and changes the next ones.
@@ -75,13 +83,49 @@ pub async fn look_after(
         .as_ref()
         .and_then(following::hash);
     let joined = members.joined.keys().copied();
+    let live = Live::of(&published, settled, nodes, rolled);
     Ok(Live {
+        without_node: without_node(&group, &live, context).await,
         following: hash
             .zip(accounts)
             .map(|(hash, of)| following::status(hash, joined, of, &group.hosts.trials)),
         served: driver.served_certificates(&group, &servers).await,
-        ..Live::of(&published, settled, nodes, rolled)
+        ..live
     })
+}
+
+/// Tells workers whose Node was deleted from those that have to be set up, by the kubelet at the address that the Node had.
+async fn without_node(
+    group: &MachineGroup<'_>,
+    live: &Live,
+    context: &Context<'_>,
+) -> BTreeSet<String> {
+    let (memory, now) = (&context.memory.addresses, context.clock.monotonic());
+    let before = memory.get(now, Duration::MAX).unwrap_or_default();
+    let lost = before
+        .iter()
+        .filter(|(name, _)| live.missing.contains_key(*name) && !live.released.contains_key(*name));
+    let tries = lost.map(|(name, address)| async move {
+        let kubelet = HostPort {
+            host: address.to_string(),
+            port: KUBELET_PORT,
+        };
+        context
+            .dialer()
+            .listens(&kubelet)
+            .await
+            .then(|| (name.clone(), *address))
+    });
+    let mut addresses: BTreeMap<_, _> = join_all(tries).await.into_iter().flatten().collect();
+    let running = addresses.keys().cloned().collect();
+    addresses.extend(
+        group
+            .machines
+            .iter()
+            .filter_map(|worker| Some((worker.name.to_string(), worker.address?))),
+    );
+    memory.put(Arc::new(addresses), now);
+    running
 }
 
 /// `None` if the pool has no agents.

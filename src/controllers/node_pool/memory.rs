@@ -1,6 +1,9 @@
 //! What the operator remembers of a NodePool between reconciles. What pools share about their workload clusters is in
 //! `workload_cache`.
 
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
 use super::plan::WorkerConfigs;
 use super::skip::LastReconcile;
 use crate::context::ObjectContext;
@@ -12,6 +15,8 @@ use crate::requeue::StatusChange;
 pub struct Memory {
     /// Machine configs that were in place.
     pub configs: Expiring<WorkerConfigs>,
+    /// The address of each listed worker, by its name, for when its Node is gone.
+    pub addresses: Expiring<BTreeMap<String, IpAddr>>,
     pub machines: MachineMemory,
     /// How long its Nodes have been watched.
     pub nodes: Watched,

@@ -29,6 +29,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use seedbed_clients::own_image::HasAgent as _;
+use seedbed_core::crd::ControlPlane;
 use seedbed_core::crd::NodePool;
 use seedbed_core::domain::{self, Problem};
 use seedbed_core::objects::hold::Hold;
@@ -48,6 +49,7 @@ pub use self::status::is_drift_named;
 pub use self::workers::asked_by_name;
 use super::error::{Error, Stop};
 use super::published_spec::store;
+use super::verdict;
 use super::write_status::write_status;
 use crate::fair_limit::Permit;
 use crate::machine_secrets::plan::Blocked;
@@ -67,7 +69,7 @@ pub async fn reconcile(
     if let Some(hold) = Hold::of(&*object, object.spec.paused) {
         // It must not rest once the hold is lifted, although its annotations are as before.
         context.memory.last.begins();
-        return update_status(&object, None, &Progress::Paused(hold), context).await;
+        return update_status(&object, None, None, &Progress::Paused(hold), context).await;
     }
     let last = &context.memory.last;
     let seen = &context.secret_indexes.node_pools;
@@ -82,7 +84,7 @@ pub async fn reconcile(
             held => held,
         }
     {
-        update_status(&object, None, &Progress::Paused(hold), context).await?;
+        update_status(&object, None, None, &Progress::Paused(hold), context).await?;
         return Ok(HELD_PERIOD);
     }
     let wait = reconcile_once(&mut observed, permit, context).await?;
@@ -109,7 +111,14 @@ async fn reconcile_once(
         };
         attempt = attempt.or(last, problems);
     }
-    update_status(&object, attempt.pool.as_ref(), &attempt.progress, context).await
+    update_status(
+        &object,
+        observed.control_plane.as_ref(),
+        attempt.pool.as_ref(),
+        &attempt.progress,
+        context,
+    )
+    .await
 }
 
 /// Resolves the observed spec and follows it. `None`: the pool is gone or has changed.
@@ -165,12 +174,14 @@ async fn join(
 
 async fn update_status(
     object: &NodePool,
+    control_plane: Option<&ControlPlane>,
     pool: Option<&domain::NodePool>,
     progress: &Progress,
     context: &Context<'_>,
 ) -> Result<Duration, Error> {
     let now = context.clock.now();
-    let said = status::status(object, pool, progress, now);
+    let mut said = (status::status(object, pool, progress, now), Vec::new());
+    verdict::add(object, control_plane, &mut said, context);
     let stored = object.status.as_ref();
     let fence = status::fence(stored, &said.0);
     write_status(object, stored, &said, fence, context).await?;

@@ -93,6 +93,8 @@ pub struct Live {
     pub served: ServedCertificates,
     /// Machines that have not joined, with the expiry of each token.
     pub missing: BTreeMap<String, Option<Timestamp>>,
+    /// Those of them that had a Node, and whose kubelet still runs.
+    pub without_node: BTreeSet<String>,
     /// Those of them whose Node belongs to another pool, with its name.
     pub elsewhere: BTreeMap<String, String>,
     /// Listed machines that are left to others, and why.
@@ -166,6 +168,7 @@ impl Live {
             accounts: accounts.cloned(),
             following: None,
             served: ServedCertificates::new(),
+            without_node: BTreeSet::new(),
             missing: missing.collect(),
             elsewhere: elsewhere.collect(),
             taken: facts.taken.clone(),

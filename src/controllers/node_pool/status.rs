@@ -4,7 +4,6 @@ mod machines;
 
 use jiff::Timestamp;
 use kube::ResourceExt;
-use seedbed_clients::kube_ext::events::EventSpec;
 use seedbed_core::conditions::{
     AGENTS_CONNECTED, Cause, Conditions, MACHINE_CONFIGS_PUBLISHED, NODES_READY, PAUSED, READY,
     RECONCILING, Reason, STALLED, TOKENS_VALID, UP_TO_DATE, without_probes,
@@ -35,13 +34,13 @@ const TYPES: &[&str] = &[
     PAUSED,
 ];
 
-/// The desired status, and events about what has changed.
+/// The desired status before its verdict.
 pub fn status(
     object: &NodePool,
     pool: Option<&domain::NodePool>,
     progress: &Progress,
     now: Timestamp,
-) -> (NodePoolStatus, Vec<EventSpec>) {
+) -> NodePoolStatus {
     let stored = object.status.clone().unwrap_or_default();
     let generation = object.metadata.generation;
     let mut status = stored.clone();
@@ -51,9 +50,8 @@ pub fn status(
         of_the_machines(&mut status, pool, live, now);
     }
     let conditions = conditions(&status, object.spec.has_agent(), progress, now);
-    let events = conditions.events(&stored.conditions);
     status.conditions = conditions.merged(&stored.conditions, generation, now);
-    (status, events)
+    status
 }
 
 /// What a status write has to match. While workers are being changed, that is the resource version: the next step depends on
@@ -301,7 +299,7 @@ mod tests {
             ..NodePoolStatus::default()
         });
         let waiting = Progress::Live(Box::new(waiting_for("w-1")));
-        let (live, _) = status(&pool, None, &waiting, at(10));
+        let live = status(&pool, None, &waiting, at(10));
         assert!(is_true(&live.conditions, TOKENS_VALID));
         assert!(is_true(&live.conditions, RECONCILING));
         assert!(!is_true(&live.conditions, READY));
@@ -311,7 +309,7 @@ mod tests {
             stored.conditions = live.conditions.clone();
             let why = Blocked::Awaiting(Reason::AwaitingControlPlane, "an API server".into());
             let silent = Progress::Blocked(why);
-            status(&pool, None, &silent, at(second)).0.conditions
+            status(&pool, None, &silent, at(second)).conditions
         };
         assert!(is_true(&status_at(999), TOKENS_VALID), "it still holds");
         assert!(!is_true(&status_at(1000), TOKENS_VALID));

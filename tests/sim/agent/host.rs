@@ -26,10 +26,11 @@ pub struct Host {
 fn reach(world: &World, machine: &Machine, at: &str) -> Reach {
     let answers = match at.parse::<SocketAddr>() {
         Ok(NODE_LOCAL) => machine.disk.file(FORWARDER).is_some(),
-        Ok(at) => world
-            .machine_at(at.ip())
-            .is_some_and(|(_, it)| it.listener(at.port()).is_some()),
-        Err(_) => false,
+        _ => {
+            let (host, port) = at.rsplit_once(':').unwrap();
+            let mut behind = world.machines_at(host.trim_matches(['[', ']']));
+            behind.any(|(_, server)| server.listener(port.parse().unwrap()).is_some())
+        }
     };
     if answers {
         Reach::Reached
@@ -61,6 +62,7 @@ pub fn report(world: &World, machine: &Machine, query: Option<&str>, now: Timest
         .map(|text| serde_json::from_slice::<keys::Keys>(&text).unwrap());
     report["host"] = json!(HostReport {
         api_server_version,
+        kubelet_down: machine.is_kubelet_stopped,
         reach: trials.map(|at| reach(world, machine, at)).max(),
         keys: keys.unwrap_or_default().steps,
         ..host.unwrap_or_default()

@@ -26,6 +26,15 @@ spec:
       jsonPath: .status.healthyMembers
       name: Members
       type: string
+    - jsonPath: .status.health
+      name: Health
+      type: string
+    - jsonPath: .status.findings[0].reason
+      name: Reason
+      type: string
+    - jsonPath: .status.findings[0].machine
+      name: Machine
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -1248,6 +1257,70 @@ spec:
                 maxItems: 20
                 type: array
                 x-kubernetes-list-type: atomic
+              findings:
+                description: Causes only, the worst first.
+                items:
+                  description: A cause, with its evidence and what to do about it.
+                  properties:
+                    advice:
+                      description: What to do.
+                      maxLength: 1024
+                      type: string
+                    command:
+                      description: A line for a shell that goes with the advice.
+                      maxLength: 4096
+                      type: string
+                    evidence:
+                      description: What shows it. Machines may have written some of this.
+                      items:
+                        maxLength: 1024
+                        type: string
+                      maxItems: 6
+                      type: array
+                      x-kubernetes-list-type: atomic
+                    machine:
+                      description: Name of the machine, if it is about one.
+                      maxLength: 253
+                      type: string
+                    message:
+                      description: The cause in a few words.
+                      maxLength: 1024
+                      type: string
+                    reason:
+                      description: The cause in one word, such as `KubeletDown`. Later versions add others.
+                      maxLength: 64
+                      type: string
+                    severity:
+                      description: How urgent it is.
+                      enum:
+                      - Critical
+                      - Warning
+                      - Progressing
+                      - Healthy
+                      type: string
+                    since:
+                      description: When the operator first found it, RFC 3339.
+                      format: date-time
+                      maxLength: 40
+                      type: string
+                  required:
+                  - message
+                  - reason
+                  - severity
+                  - since
+                  type: object
+                maxItems: 8
+                type: array
+                x-kubernetes-list-type: atomic
+              health:
+                description: The severity of the worst finding.
+                enum:
+                - Critical
+                - Warning
+                - Progressing
+                - Healthy
+                - null
+                type: string
               healthyMembers:
                 description: "Healthy voters and the size of the spec, for the printer column: `2/3`."
                 maxLength: 16
@@ -1510,6 +1583,9 @@ spec:
                       format: date-time
                       maxLength: 40
                       type: string
+                    diskPressure:
+                      description: True while its Node has the taint of a full disk.
+                      type: boolean
                     drift:
                       description: Files that were edited on the machine since it booted, or added to its static pod manifests. Only with an agent.
                       items:
@@ -1523,6 +1599,9 @@ spec:
                       description: ID of its etcd member, hexadecimal.
                       maxLength: 16
                       type: string
+                    kubeletDown:
+                      description: True while its kubelet does not answer, although the machine does.
+                      type: boolean
                     kubeletVersion:
                       description: Version of its kubelet.
                       maxLength: 64

@@ -31,6 +31,15 @@ spec:
     - jsonPath: .status.readyReplicas
       name: Nodes Ready
       type: integer
+    - jsonPath: .status.health
+      name: Health
+      type: string
+    - jsonPath: .status.findings[0].reason
+      name: Reason
+      type: string
+    - jsonPath: .status.findings[0].machine
+      name: Machine
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -924,6 +933,61 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              findings:
+                description: Causes only, the worst first.
+                items:
+                  description: A cause, with its evidence and what to do about it.
+                  properties:
+                    advice:
+                      description: What to do.
+                      maxLength: 1024
+                      type: string
+                    command:
+                      description: A line for a shell that goes with the advice.
+                      maxLength: 4096
+                      type: string
+                    evidence:
+                      description: What shows it. Machines may have written some of this.
+                      items:
+                        maxLength: 1024
+                        type: string
+                      maxItems: 6
+                      type: array
+                      x-kubernetes-list-type: atomic
+                    machine:
+                      description: Name of the machine, if it is about one.
+                      maxLength: 253
+                      type: string
+                    message:
+                      description: The cause in a few words.
+                      maxLength: 1024
+                      type: string
+                    reason:
+                      description: The cause in one word, such as `KubeletDown`. Later versions add others.
+                      maxLength: 64
+                      type: string
+                    severity:
+                      description: How urgent it is.
+                      enum:
+                      - Critical
+                      - Warning
+                      - Progressing
+                      - Healthy
+                      type: string
+                    since:
+                      description: When the operator first found it, RFC 3339.
+                      format: date-time
+                      maxLength: 40
+                      type: string
+                  required:
+                  - message
+                  - reason
+                  - severity
+                  - since
+                  type: object
+                maxItems: 8
+                type: array
+                x-kubernetes-list-type: atomic
               following:
                 description: Set once the endpoint or the keys of its cluster have changed.
                 properties:
@@ -938,6 +1002,15 @@ spec:
                 required:
                 - hash
                 type: object
+              health:
+                description: The severity of the worst finding.
+                enum:
+                - Critical
+                - Warning
+                - Progressing
+                - Healthy
+                - null
+                type: string
               joinedReplicas:
                 description: Machines whose Node exists.
                 format: int32
@@ -962,6 +1035,9 @@ spec:
                       required:
                       - version
                       type: object
+                    diskPressure:
+                      description: True while its Node has the taint of a full disk.
+                      type: boolean
                     drift:
                       description: Files that were edited on the machine since it booted, or added to its static pod manifests. Only with an agent.
                       items:
@@ -973,6 +1049,9 @@ spec:
                       x-kubernetes-list-type: atomic
                     joined:
                       description: Its Node exists.
+                      type: boolean
+                    kubeletDown:
+                      description: True while its kubelet does not answer, although the machine does.
                       type: boolean
                     kubeletVersion:
                       description: Version of its kubelet.
@@ -986,6 +1065,9 @@ spec:
                       description: Name of the machine.
                       maxLength: 63
                       type: string
+                    nodeDeleted:
+                      description: True while its Node is gone, although its kubelet still runs.
+                      type: boolean
                     nodeReady:
                       description: Its Node is Ready.
                       type: boolean

@@ -23,6 +23,8 @@
 
 mod addon_client;
 mod apply;
+#[doc(hidden)]
+pub mod checks;
 pub mod client;
 mod dns;
 mod drain;

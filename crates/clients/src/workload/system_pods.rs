@@ -30,7 +30,7 @@ const MOST: usize = 8;
 #[doc(hidden)]
 pub struct SystemPods {
     pub components: Vec<ComponentStatus>,
-    /// One for each component at most.
+    /// Static pods of the control plane, and one for each component at most.
     pub failing_pods: Vec<FailingPod>,
     pub has_unenforced_policies: bool,
 }
@@ -89,6 +89,17 @@ pub async fn system_pods(
         has_unenforced_policies: ignores_policies && has_objects(client, policies).await?,
         ..SystemPods::default()
     };
+    let static_pods = ListParams::default().labels("tier=control-plane");
+    let pods = Api::namespaced(client.clone(), "kube-system");
+    found.failing_pods = pages(
+        &pods,
+        &static_pods,
+        MOST / 2,
+        Bound::KeptBytes,
+        |pod: Pod| failure(&pod),
+    )
+    .await?
+    .0;
     for (component, selector) in owners {
         if component.ready < component.desired && found.failing_pods.len() < MOST {
             let pods = Api::namespaced(client.clone(), &component.namespace);

@@ -15,12 +15,13 @@ use seedbed_core::crd::{
     ControlPlane, Decision, EtcdCluster, Keyspace, MemberStatus, NOT_OBSERVED, NodePool,
     PendingOperation, RolloutStatus,
 };
-use seedbed_diagnosis::{Outcome, Summary, etcd_cluster, node_pool};
+use seedbed_diagnosis::probes::Probes;
+use seedbed_diagnosis::{Flags, Outcome, Verdict, etcd_cluster, node_pool};
 use seedbed_operator::planners::operation_in_words;
 use seedbed_operator::planners::plain_reason;
 use serde_json::{Value, json};
 
-use super::output::{Answer, Output, Text, Title, Tone};
+use super::output::{Answer, Output, Text, Title};
 use super::seed;
 use crate::context::Context;
 
@@ -61,11 +62,22 @@ pub(super) async fn explain(
     let mut explained = Vec::new();
     for name in etcd_clusters(name, control_plane) {
         let cluster: Option<Arc<EtcdCluster>> = seed::find(&client, &namespace, name).await?;
-        explained.extend(cluster.map(|cluster| Explained::etcd_cluster(&cluster, control_plane)));
+        explained.extend(cluster.map(|cluster| {
+            let verdict = etcd_cluster::verdict(
+                &cluster,
+                &Probes::default(),
+                &Flags::default(),
+                context.clock.now(),
+            );
+            Explained::etcd_cluster(&cluster, control_plane, &verdict)
+        }));
     }
     explained.extend(control_plane.and_then(Explained::unmanaged_etcd));
     let pool: Option<Arc<NodePool>> = seed::find(&client, &namespace, name).await?;
-    explained.extend(pool.as_deref().map(Explained::node_pool));
+    explained.extend(
+        pool.as_deref()
+            .map(|pool| Explained::node_pool(pool, &node_pool::verdict(pool, None))),
+    );
     let Some(outcome) = explained.iter().map(|one| one.outcome).max() else {
         let why = match control_plane {
             None => seed::nothing(name, &namespace),
@@ -76,7 +88,7 @@ pub(super) async fn explain(
     let mut text = Text::default();
     for (index, one) in explained.iter().enumerate() {
         text.push(if index == 0 { "" } else { "\n" });
-        text.push_headed(Tone::of_exit_code(one.outcome.exit_code()), &one.text);
+        text.push_headed(one.outcome.tone(), &one.text);
     }
     let items: Value = explained.into_iter().map(|one| one.data).collect();
     let answer = Answer::new(text, json!({"items": items}), outcome.exit_code());
@@ -88,28 +100,32 @@ pub(super) struct Explained {
     pub text: String,
     pub data: Value,
     pub outcome: Outcome,
-    /// `None` for a ControlPlane, which `seedbed status` sums up.
-    pub summary: Option<Summary>,
 }
 
 impl Explained {
     fn new(
         title: &Title,
         (text, outcome): (String, Outcome),
-        summary: Option<Summary>,
+        verdict: Option<&Verdict>,
         mut data: Value,
     ) -> Self {
         data["exitCode"] = json!(outcome.exit_code());
-        data["summary"] = json!(summary);
+        data["summary"] = json!(verdict.map(|verdict| &verdict.summary));
+        if let Some(verdict) = verdict {
+            (data["health"], data["findings"]) = (json!(verdict.health), json!(verdict.findings));
+        }
         Self {
             text,
             data: title.with(data),
             outcome,
-            summary,
         }
     }
 
-    pub(super) fn etcd_cluster(cluster: &EtcdCluster, user: Option<&ControlPlane>) -> Self {
+    pub(super) fn etcd_cluster(
+        cluster: &EtcdCluster,
+        user: Option<&ControlPlane>,
+        verdict: &Verdict,
+    ) -> Self {
         let status = cluster.status.clone().unwrap_or_default();
         let of_user = user.filter(|user| uses(user, cluster));
         let data = json!({
@@ -121,11 +137,10 @@ impl Explained {
             "rollout": status.rollout,
             "controlPlaneRollout": of_user.and_then(|user| user.status.as_ref()?.rollout.as_ref()),
         });
-        let summary = Some(etcd_cluster::summary(cluster, &status));
         Self::new(
             &Title::of(cluster),
             of_etcd_cluster(cluster, user),
-            summary,
+            Some(verdict),
             data,
         )
     }
@@ -136,12 +151,11 @@ impl Explained {
         Some(Self::new(&Title::of(object), told, None, data))
     }
 
-    pub(super) fn node_pool(pool: &NodePool) -> Self {
+    pub(super) fn node_pool(pool: &NodePool, verdict: &Verdict) -> Self {
         let status = pool.status.clone().unwrap_or_default();
         let data = json!({"workers": status.machines, "rollout": status.rollout});
         let told = (pool::text(pool), node_pool::outcome(pool));
-        let summary = Some(node_pool::summary(pool, &status));
-        Self::new(&Title::of(pool), told, summary, data)
+        Self::new(&Title::of(pool), told, Some(verdict), data)
     }
 }
 
@@ -197,7 +211,7 @@ fn text(cluster: &EtcdCluster) -> String {
     else {
         return format!("EtcdCluster {name}: not reconciled yet\n");
     };
-    let health = etcd_cluster::summary(cluster, status).is;
+    let health = etcd_cluster::state(cluster);
     let mut text = format!("EtcdCluster {name}: {health}\n");
     text += &section("Members", status.members.iter().map(member));
     let pending = status.pending_operation.iter().map(under_way);

@@ -22,7 +22,7 @@ use super::seed::{self, Owner};
 use crate::context::Context;
 use crate::ops::apply::Unnoted;
 use crate::ops::compare::stored;
-use crate::ops::plan::{NO_WAY_BACK, View, exit_code, resolved, text};
+use crate::ops::plan::{NO_WAY_BACK, View, exit_code, outcome, resolved, text};
 use crate::ops::review::{Change, Seen};
 use crate::ops::state::State;
 
@@ -116,7 +116,7 @@ fn answer(review: &str, views: &[View]) -> Option<Answer> {
     let mut all = Text::default();
     all.push(review);
     for view in views {
-        all.push_headed(Tone::of_exit_code(exit_code(view)), &text(view));
+        all.push_headed(outcome(view).tone(), &text(view));
     }
     Some(Answer {
         code: views.iter().map(exit_code).max()?,

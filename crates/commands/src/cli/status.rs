@@ -19,15 +19,16 @@ use clap::Args;
 use kube::ResourceExt;
 pub use render::{headline, render};
 use seedbed_clients::kube_ext::owner;
-use seedbed_core::conditions::READY;
-use seedbed_core::crd::{EtcdCluster, NodePool};
+use seedbed_core::crd::{EtcdCluster, MAX_FINDINGS, NodePool};
 use seedbed_core::pki::{valid_since, valid_until};
 use seedbed_diagnosis::Outcome;
 pub use seedbed_diagnosis::control_plane::summary as verdict;
+use seedbed_diagnosis::probes::Probes;
 use seedbed_diagnosis::probes::{Local, Operator};
 pub use seedbed_diagnosis::view::{View, expected_secrets};
 use seedbed_diagnosis::{Cause, Finding, Shell, of_api_servers, of_restore};
 pub use seedbed_diagnosis::{Phase, Summary as Verdict};
+use seedbed_diagnosis::{etcd_cluster, node_pool};
 use serde_json::{Value, json};
 
 use super::args::SiteArgs;
@@ -36,7 +37,7 @@ use super::output::{Answer, Output, Text, Tone};
 use super::seed;
 use crate::context::Context;
 use crate::ops::cluster::{Cluster, NoApi};
-use crate::ops::observe::operator::{self, lease_of};
+use crate::ops::observe::operator;
 use crate::ops::observe::{ANYWHERE, Fleet, Observed, Reader, StatusError};
 use crate::ops::plan;
 use crate::ops::rescue::{self, outage::Rows};
@@ -271,7 +272,7 @@ fn listed(fleet: &Fleet, namespace: Option<&str>, is_final_text: bool) -> Answer
         by_name.sort_by_key(|one| (&one.title.namespace, &one.title.name));
         for overview in by_name {
             text.push(&overview.headline());
-            if overview.health.needs_a_person() {
+            if overview.report.health.needs_a_person() {
                 let details = overview.cluster.facts().shell.seedbed("status");
                 text.push(&format!(" For details, see {details}."));
             }
@@ -306,7 +307,7 @@ async fn named(reader: &Reader, name: &str, namespace: &str) -> Result<Answer, B
     }
     match reader.absent(name.to_owned(), namespace.to_owned()).await {
         deleted @ StatusError::Deleted { .. } => Err(deleted.into()),
-        absent => Ok(Box::pin(of_another_kind(&reader.client, name, namespace))
+        absent => Ok(Box::pin(of_another_kind(reader, name, namespace))
             .await?
             .ok_or(absent)?),
     }
@@ -328,76 +329,86 @@ async fn detailed(reader: &Reader, cluster: &mut Observed) -> Answer {
 
 /// A NodePool, or an EtcdCluster on machines of its own.
 async fn of_another_kind(
-    client: &kube::Client,
+    reader: &Reader,
     name: &str,
     namespace: &str,
 ) -> Result<Option<Answer>, Box<dyn Error>> {
-    let (mut explained, plan, conditions, lease) =
-        match seed::find::<NodePool>(client, namespace, name).await? {
-            Some(pool) => {
-                let conditions = pool.status.as_ref().map(|status| status.conditions.clone());
-                (
-                    Explained::node_pool(&pool),
-                    plan::View::from(&*pool),
-                    conditions,
-                    seed::find(client, namespace, &pool.spec.control_plane_ref.name)
-                        .await
-                        .ok()
-                        .flatten()
-                        .and_then(|it| lease_of(&it)),
-                )
-            }
-            None => {
-                let found = seed::find::<EtcdCluster>(client, namespace, name).await?;
-                let Some(etcd) =
-                    found.filter(|found| owner::controller_of(&found.metadata).is_none())
-                else {
-                    return Ok(None);
-                };
-                let conditions = etcd.status.as_ref().map(|status| status.conditions.clone());
-                (
-                    Explained::etcd_cluster(&etcd, None),
-                    plan::View::from(&*etcd),
-                    conditions,
-                    etcd.status
-                        .as_ref()
-                        .and_then(|status| status.operator_lease.clone()),
-                )
-            }
-        };
-    let operator = operator::read(client, lease.as_deref()).await;
+    let client = &reader.client;
+    if let Some(pool) = seed::find::<NodePool>(client, namespace, name).await? {
+        let cluster = reader
+            .one(&pool.spec.control_plane_ref.name, namespace)
+            .await
+            .ok()
+            .flatten();
+        let verdict = node_pool::verdict(&pool, cluster.as_ref().map(Observed::facts).as_ref());
+        let operator = cluster
+            .map(|cluster| cluster.probes.operator)
+            .unwrap_or_default();
+        let explained = Explained::node_pool(&pool, &verdict);
+        return Ok(Some(with_verdict(
+            explained,
+            &verdict,
+            &operator,
+            &plan::View::from(&*pool),
+        )));
+    }
+    let found = seed::find::<EtcdCluster>(client, namespace, name).await?;
+    let Some(etcd) = found.filter(|found| owner::controller_of(&found.metadata).is_none()) else {
+        return Ok(None);
+    };
+    let lease = etcd
+        .status
+        .as_ref()
+        .and_then(|status| status.operator_lease.as_deref());
+    let probes = Probes {
+        operator: operator::read(client, lease).await,
+        ..Probes::default()
+    };
+    let verdict = etcd_cluster::verdict(&etcd, &probes, &reader.flags, reader.context.clock.now());
+    let explained = Explained::etcd_cluster(&etcd, None, &verdict);
+    Ok(Some(with_verdict(
+        explained,
+        &verdict,
+        &probes.operator,
+        &plan::View::from(&*etcd),
+    )))
+}
+
+/// The verdict and the findings, above what `seedbed explain` says.
+fn with_verdict(
+    explained: Explained,
+    verdict: &seedbed_diagnosis::Verdict,
+    operator: &Operator,
+    plan: &plan::View,
+) -> Answer {
+    let Explained {
+        text: explanation,
+        mut data,
+        mut outcome,
+    } = explained;
+    let (head, details) = explanation.split_once('\n').unwrap_or_default();
     let mut text = Text::default();
-    if let Operator::Stopped { namespace, .. } = &operator
-        && let Some(summary) = explained
-            .summary
-            .as_mut()
-            .filter(|it| it.phase != Phase::Paused)
+    if verdict
+        .findings
+        .first()
+        .is_some_and(|worst| worst.cause == Cause::OperatorDown)
     {
         text.push_toned(Tone::Critical, "This is stale, because no operator runs.\n");
-        "nothing is repaired, renewed or backed up".clone_into(&mut summary.next);
-        summary.act =
-            format!("start the operator; see kubectl -n {namespace} get deployments,pods");
-        explained.outcome = Outcome::ActionNeeded;
+        outcome = Outcome::ActionNeeded;
     }
-    explained.data["operator"] = json!(operator);
-    let code = explained.outcome.exit_code();
-    let (head, details) = explained.text.split_once('\n').unwrap_or_default();
-    text.push_toned(Tone::of_exit_code(code), &format!("{head}."));
-    if let Some(Verdict { next, act, .. }) = &explained.summary {
-        text.push(&format!(" Next: {next}. Action needed: {act}.\n"));
-    }
-    let mut conditions = conditions.iter().flatten();
-    if let Some(ready) = conditions.find(|one| one.type_ == READY && one.status == "False") {
-        text.push(&format!(
-            "\nNot ready ({}): {}\n",
-            ready.reason, ready.message
-        ));
+    data["operator"] = json!(operator);
+    let Verdict { next, act, .. } = &verdict.summary;
+    text.push_toned(verdict.health, &format!("{head}."));
+    text.push(&format!(" Next: {next}. Action needed: {act}.\n"));
+    for finding in verdict.findings.iter().take(MAX_FINDINGS) {
+        text.push("\n");
+        text.push_headed(finding.severity, &finding.to_string());
     }
     text.push(details);
-    Ok(Some(Answer {
+    Answer {
         text,
-        code,
-        data: explained.data,
+        data,
+        code: outcome.exit_code(),
         progress: plan.progress_line(),
-    }))
+    }
 }

@@ -9,16 +9,18 @@ use k8s_openapi::api::apps::v1::DaemonSet;
 use kube::{Api, Client, ResourceExt};
 use seedbed_clients::workload::{self, CrowdedDns, restarts};
 use seedbed_core::builtin;
-use seedbed_core::conditions::{READY, STALLED, is_stalled_outside_rollout, is_true};
+use seedbed_core::conditions::{READY, STALLED, is_true};
 use seedbed_core::crd::{BuiltinName, ControlPlane, NodePool};
-use seedbed_diagnosis::{is_script, pool_step};
+use seedbed_diagnosis::control_plane::Report;
+use seedbed_diagnosis::probes::Operator;
+use seedbed_diagnosis::{Cause, Finding, Machine, Obstacle, is_script, pool_step};
 
-use crate::deliver::{Delivery, Options, Target};
+use crate::deliver::{Delivery, Host, Options, Target};
 use crate::ops::cluster::Cluster;
 use crate::ops::inventory::Inventory;
 use crate::ops::manifest::Manifest;
-use crate::ops::observe::probe;
-use crate::ops::proof::Proof;
+use crate::ops::observe::{Observed, Reader, probe};
+use crate::ops::relay;
 use crate::ops::site::Site;
 use crate::ops::wait::{Wait, milestone, of_status};
 
@@ -32,12 +34,11 @@ pub(crate) async fn complete(
     done: BTreeSet<String>,
     options: &Options,
 ) -> Result<(), Box<dyn Error>> {
-    let proof = Proof::new(site, cluster);
     set_up(
         site,
         cluster,
         done,
-        async |client| Box::pin(is_complete(client, site, &proof)).await,
+        async |client| Box::pin(is_complete(client, site, cluster)).await,
         options,
     )
     .await
@@ -74,7 +75,14 @@ pub(crate) async fn set_up(
     }
 }
 
-/// The ControlPlane of a manifest as it is stored, and those of its pools that are set up from here.
+/// The pools of a manifest that are set up from here.
+fn own_pools(manifest: &Manifest) -> impl Iterator<Item = &NodePool> {
+    let pools = manifest.node_pools.iter();
+    pools
+        .filter(|pool| is_script(pool.spec.machine_config.as_ref()) && pool.spec.machines.is_some())
+}
+
+/// The ControlPlane of a manifest and its own pools, as they are stored.
 async fn stored(
     client: &Client,
     manifest: &Manifest,
@@ -85,10 +93,7 @@ async fn stored(
         api.get(&manifest.control_planes[0].name_any()).await?,
         Vec::new(),
     );
-    let is_ours = |pool: &&NodePool| {
-        is_script(pool.spec.machine_config.as_ref()) && pool.spec.machines.is_some()
-    };
-    for given in manifest.node_pools.iter().filter(is_ours) {
+    for given in own_pools(manifest) {
         let api = Api::<NodePool>::namespaced(client.clone(), &namespace);
         pools.extend(api.get_opt(&given.name_any()).await?);
     }
@@ -132,76 +137,124 @@ pub(crate) async fn awaited(
     Ok(targets)
 }
 
-/// Waits until the control plane is ready, or lacks only dead servers. Those are left out.
-fn servers_are_done(site: &Site, object: &ControlPlane, has_network: bool) -> Result<(), Wait> {
-    of_status(object, |status| {
-        let are_ready = !has_network || status.ready_replicas == status.replicas;
-        if is_true(&status.conditions, READY) && are_ready {
-            return Some(());
-        }
-        let dead = || {
-            site.servers()
+/// Waits until no finding blocks, and the addons have arrived. Machines that are away, and lost to the cluster too, are left out.
+async fn is_complete(client: Client, site: &Site, cluster: &Cluster<'_>) -> Result<(), Wait> {
+    let reader = Reader {
+        tries_endpoint: false,
+        ..cluster.reader(client.clone())
+    };
+    let found = reader.stored(site.name(), site.namespace()).await;
+    let found = found.map_err(|error| Wait::Because(error.to_string()))?;
+    let mut found = found.ok_or_else(|| Wait::For("the ControlPlane".to_owned()))?;
+    let pools = found
+        .pools
+        .as_mut()
+        .map_err(|why| Wait::Because(why.clone()))?;
+    pools.retain(|pool| {
+        own_pools(&site.manifest).any(|own| own.metadata.name == pool.metadata.name)
+    });
+    // Probes take seconds, and have nothing to add while a working operator says what it waits for.
+    if found.probes.operator == (Operator::Running { is_late: false }) {
+        judge(site, &found).await?;
+    }
+    if !found.probes.operator.is_stopped() {
+        addons_have_arrived(&client, &found.view.control_plane, site.context.clock.now()).await?;
+    }
+    Box::pin(reader.probe(&mut found)).await;
+    relay::try_endpoint(site, cluster, &mut found).await;
+    let (away, warnings) = judge(site, &found).await?;
+    away.into_iter().for_each(|host| site.leave_out(host));
+    for warning in warnings {
+        site.context
+            .say(site.name(), &format!("warning: {}", warning.in_one_line()));
+    }
+    Ok(())
+}
+
+/// If nothing blocks, returns the machines that are away, and the findings to mention.
+async fn judge<'a>(
+    site: &'a Site,
+    found: &Observed,
+) -> Result<(Vec<&'a Host>, Vec<Finding>), Wait> {
+    let (facts, object) = (found.facts(), &found.view.control_plane);
+    let report = Report::of(&facts);
+    let host = |machine: &Machine<'_>| site.hosts.iter().find(|host| host.name == machine.name);
+    let lacking: Vec<_> = report.lacking_machines(&facts).filter_map(host).collect();
+    site.ssh.connect_all(lacking.iter().copied()).await;
+    let is_away = |machine: &Machine<'_>| host(machine).is_some_and(|host| site.is_away(host));
+    Err(match report.obstacle(&facts, is_away) {
+        None => {
+            let away = lacking.into_iter().filter(|host| site.is_away(host));
+            let warnings = report
+                .findings
                 .iter()
-                .filter(|host| site.is_dead(host, object))
-        };
-        let serving = status.machines.iter().filter(|row| row.spare != Some(true));
-        let mut others = serving.filter(|row| dead().all(|host| host.name != row.name));
-        let is_short = i32::try_from(others.clone().count())
-            .is_ok_and(|count| (1..object.spec.replicas).contains(&count));
-        let are_done = is_short
-            && dead().next().is_some()
-            && others.all(|row| row.api_server_ready == Some(true))
-            && !is_stalled_outside_rollout(&status.conditions);
-        are_done.then(|| dead().for_each(|host| site.leave_out(host)))
+                .filter(|finding| finding.cause == Cause::EndpointHostGone);
+            return Ok((away.collect(), warnings.cloned().collect()));
+        }
+        // These may end when a pod or the virtual IP has started.
+        Some(Obstacle::Finding(finding))
+            if matches!(
+                finding.cause,
+                Cause::OperatorDown
+                    | Cause::OperatorLate
+                    | Cause::EndpointDown
+                    | Cause::ControllerDown
+                    | Cause::LostQuorum
+                    | Cause::StateUnknown
+            ) =>
+        {
+            Wait::Because(finding.message.clone()).at(milestone(object))
+        }
+        Some(Obstacle::Finding(finding)) => {
+            let lines = [&finding.message]
+                .into_iter()
+                .chain(finding.evidence.first());
+            Wait::Blocked(Vec::from_iter(lines.cloned()).join(": "))
+        }
+        Some(Obstacle::ControlPlane) => return of_status(object, |_| None),
+        Some(Obstacle::Pool(index)) => awaited_pool(facts.pools[index]),
+        Some(Obstacle::Machine(machine)) => {
+            let state = machine.state.words().unwrap_or("has no agent yet");
+            Wait::Because(format!("{} {state}", machine.name)).at(milestone(object))
+        }
     })
 }
 
-async fn is_complete(client: Client, site: &Site, proof: &Proof<'_>) -> Result<(), Wait> {
-    let (object, pools) = stored(&client, &site.manifest).await?;
-    let has_network = builtin::may_have_network(&object.spec);
-    proof.operator_leads(&client, &object).await?;
-    servers_are_done(site, &object, has_network)?;
-    for pool in &pools {
-        let status = pool.status.clone().unwrap_or_default();
-        let lagging = status.machines.iter().filter(|row| {
-            row.joined != Some(true) || (has_network && row.node_ready != Some(true))
-        });
-        let lagging: Vec<_> = site
-            .hosts
-            .iter()
-            .filter(|host| lagging.clone().any(|row| row.name == host.name))
-            .collect();
-        site.ssh.connect_all(lagging.iter().copied()).await;
-        let are_done = match lagging.is_empty() {
-            true => !has_network && !status.machines.is_empty(),
-            false => lagging.iter().all(|host| site.is_away(host)),
-        };
-        let is_seen = status.observed_generation == pool.metadata.generation;
-        if !(is_seen && (are_done || is_true(&status.conditions, READY))) {
-            let ready = status.conditions.iter().find(|one| one.type_ == READY);
-            let text = format!(
-                "NodePool {}: {}",
-                pool.name_any(),
-                ready.map_or("", |it| &it.message)
-            );
-            return Err(match is_true(&status.conditions, STALLED) {
-                true => Wait::Blocked(text),
-                false => Wait::Because(pool_step(pool).unwrap_or(text)),
-            }
-            .at(milestone(pool)));
-        }
-        lagging
-            .iter()
-            .filter(|host| site.is_away(host))
-            .for_each(|host| site.leave_out(host));
+fn awaited_pool(pool: &NodePool) -> Wait {
+    let conditions = pool
+        .status
+        .as_ref()
+        .map_or(&[][..], |status| &status.conditions);
+    let ready = conditions.iter().find(|condition| condition.type_ == READY);
+    let text = format!(
+        "NodePool {}: {}",
+        pool.name_any(),
+        ready.map_or("", |ready| &ready.message)
+    );
+    let wait = if is_true(conditions, STALLED) {
+        Wait::Blocked(text)
+    } else {
+        Wait::Because(pool_step(pool).unwrap_or(text))
+    };
+    wait.at(milestone(pool))
+}
+
+/// The operator applies addons, and leaves their rollouts to Kubernetes.
+async fn addons_have_arrived(
+    client: &Client,
+    object: &ControlPlane,
+    now: Timestamp,
+) -> Result<(), Wait> {
+    let spec = &object.spec;
+    if builtin::has(spec, BuiltinName::Flannel) {
+        flannel_is_rolled_out(client, object).await?;
     }
-    if builtin::has(&object.spec, BuiltinName::Flannel) {
-        flannel_is_rolled_out(&client, &object).await?;
+    if builtin::may_have_network(spec)
+        && spec.core_dns.as_ref().and_then(|dns| dns.disabled) != Some(true)
+    {
+        dns_is_ready(client, object, now).await?;
     }
-    if has_network && object.spec.core_dns.as_ref().and_then(|dns| dns.disabled) != Some(true) {
-        dns_is_ready(&client, &object, site.context.clock.now()).await?;
-    }
-    proof.serves(&client, &object, &pools, has_network).await
+    Ok(())
 }
 
 /// Nodes stay Ready when a new version of Flannel fails, so nothing else would notice.

@@ -11,15 +11,14 @@ use seedbed_core::domain::size_in_words;
 use seedbed_core::machine::MachinePod;
 use seedbed_core::pki::inventory::OperatorIdentity;
 use seedbed_core::pki::{Ca, secret_names};
-use seedbed_diagnosis::probes::Refusal;
 
 use crate::deliver::{Host, Session};
 use crate::ops::cluster::{Cluster, TIMEOUT};
 use crate::ops::keys::Keys;
-use crate::ops::observe::operator::classify;
+use crate::ops::observe::operator;
 use crate::ops::site::Site;
 use crate::ops::wait::{Wait, Waiter};
-use crate::ops::{Result, backups, proof};
+use crate::ops::{Result, backups};
 
 const QUOTA: &str = "quota-backend-bytes";
 const AGENT_CALL: Duration = Duration::from_secs(15);
@@ -37,10 +36,7 @@ pub(super) async fn make_room(site: &Site, cluster: &Cluster<'_>) -> Result<()> 
         return Ok(());
     };
     let (name, client) = (site.name(), cluster.client().await?);
-    if !proof::write(&client)
-        .await
-        .is_err_and(|why| matches!(classify(&why), Some(Refusal::Full)))
-    {
+    if !operator::is_full(&client).await {
         return Ok(());
     }
     site.context.say(name, "etcd is full; making room");

@@ -33,7 +33,7 @@ pub(crate) mod observe;
 pub(crate) mod operator;
 pub(crate) mod pki_folder;
 pub(crate) mod plan;
-mod proof;
+mod relay;
 pub(crate) mod rescue;
 pub(crate) mod reset;
 pub(crate) mod restore;

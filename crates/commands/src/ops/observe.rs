@@ -12,9 +12,10 @@ use kube::{Api, Client, ResourceExt};
 use seedbed_clients::kube_ext::guarded::Guarded;
 use seedbed_core::crd::{ControlPlane, EtcdCluster, NodePool};
 use seedbed_core::objects::{kept, names};
+use seedbed_diagnosis::control_plane::Report;
 use seedbed_diagnosis::probes::{Local, Operator, Probes, Refusal};
 use seedbed_diagnosis::view::{View, expected_secrets};
-use seedbed_diagnosis::{Facts, Finding, Flags, diagnose};
+use seedbed_diagnosis::{Facts, Finding, Flags};
 
 use self::operator::lease_of;
 use super::connect;
@@ -40,7 +41,7 @@ impl Observed {
     }
 
     pub fn findings(&self) -> Vec<Finding> {
-        diagnose(&self.facts()).findings
+        Report::of(&self.facts()).findings
     }
 
     pub fn needs_a_person(&self) -> bool {
@@ -113,7 +114,7 @@ impl Reader {
     }
 
     /// Adds what this command can see for itself. It reaches only the machines and Nodes of a cluster that is its own seed.
-    async fn probe(&self, cluster: &mut Observed) {
+    pub(crate) async fn probe(&self, cluster: &mut Observed) {
         let (object, probes) = (&cluster.view.control_plane, &mut cluster.probes);
         let lease = lease_of(object);
         let write = operator::refusal(&self.client, lease.as_deref());
@@ -122,7 +123,7 @@ impl Reader {
             if probes.operator.is_stopped() {
                 probes.refusal = write
                     .await
-                    .filter(|(it, _)| matches!(it, Refusal::Webhook { .. } | Refusal::Denied));
+                    .filter(|(it, _)| matches!(it, Refusal::Webhook(_) | Refusal::Denied));
             }
             return;
         }
@@ -152,6 +153,19 @@ impl Reader {
         name: &str,
         namespace: &str,
     ) -> Result<Option<Observed>, StatusError> {
+        let mut found = self.stored(name, namespace).await?;
+        if let Some(cluster) = &mut found {
+            Box::pin(self.probe(cluster)).await;
+        }
+        Ok(found)
+    }
+
+    /// As [`Self::one`], with only what the operator says, and whether it runs.
+    pub(crate) async fn stored(
+        &self,
+        name: &str,
+        namespace: &str,
+    ) -> Result<Option<Observed>, StatusError> {
         let control_planes: Api<Guarded<ControlPlane>> =
             Api::namespaced(self.client.clone(), namespace);
         let etcd: Api<Guarded<EtcdCluster>> = Api::namespaced(self.client.clone(), namespace);
@@ -171,9 +185,12 @@ impl Reader {
         };
         let mut pools = self.pools(Some(namespace)).await;
         let operator = operator::read(&self.client, lease_of(&control_plane).as_deref()).await;
-        let mut cluster = self.cluster(control_plane, etcd, &mut pools, operator);
-        Box::pin(self.probe(&mut cluster)).await;
-        Ok(Some(cluster))
+        Ok(Some(self.cluster(
+            control_plane,
+            etcd,
+            &mut pools,
+            operator,
+        )))
     }
 
     /// What to say about a ControlPlane that does not exist. Who may not list Secrets learns nothing of copies.
@@ -328,12 +345,7 @@ impl Reader {
                 Ok(pools) => Ok(pools.remove(&key).unwrap_or_default()),
                 Err(why) => Err(why.clone()),
             },
-            view: View {
-                control_plane,
-                etcd,
-                secrets: Err("not requested".to_owned()),
-                now: self.context.clock.now(),
-            },
+            view: View::new(control_plane, etcd, self.context.clock.now()),
         }
     }
 }

@@ -16,7 +16,7 @@ use seedbed_core::objects::kept::Keyed;
 
 use self::applied::applied;
 pub(crate) use self::serving::resolved;
-pub(crate) use self::text::{NO_WAY_BACK, Progress, Rollout, View, exit_code, text};
+pub(crate) use self::text::{NO_WAY_BACK, Progress, Rollout, View, exit_code, outcome, text};
 use super::Result;
 use super::manifest::{Manifest, title};
 

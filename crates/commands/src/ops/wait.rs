@@ -191,8 +191,7 @@ impl<'a> Waiting<'a> {
         let found = timeout(LOOK, (self.findings)(is_overdue)).await;
         let mut found = found.unwrap_or_default();
         found.retain(|it| {
-            it.cause.is_definite()
-                || (is_overdue && it.severity.needs_a_person() && !it.cause.is_concern())
+            it.cause.is_definite() || (is_overdue && it.severity.needs_a_person() && !it.is_concern)
         });
         found
     }

@@ -25,6 +25,8 @@ mod objects;
 #[doc(hidden)]
 pub mod rbac;
 mod readiness;
+#[doc(hidden)]
+pub mod refusal;
 #[cfg(test)]
 mod tests;
 

@@ -63,6 +63,21 @@ impl From<Node> for NodeView {
 }
 
 impl NodeView {
+    /// Whether its kubelet has stopped reporting, as the controller manager says in a taint.
+    #[doc(hidden)]
+    pub fn is_silent(&self) -> bool {
+        self.has_taint("node.kubernetes.io/unreachable")
+    }
+
+    #[doc(hidden)]
+    pub fn has_disk_pressure(&self) -> bool {
+        self.has_taint("node.kubernetes.io/disk-pressure")
+    }
+
+    fn has_taint(&self, key: &str) -> bool {
+        self.taints.iter().any(|taint| taint.key == key)
+    }
+
     /// Revision of the machine config that the machine has joined with. `None`: it is unknown.
     pub fn revision(&self) -> Option<&str> {
         let revision = self.labels.get(names::LABEL_NODE_REVISION)?;

@@ -1,10 +1,11 @@
 //! Planned changes: what happens now, and where they need a person.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
-use seedbed_core::conditions::{
-    MEMBERSHIP_SETTLED, READY, RECONCILING, Reason, STALLED, UP_TO_DATE, true_reason,
+use seedbed_core::conditions::{MEMBERSHIP_SETTLED, READY, Reason, STALLED, UP_TO_DATE};
+use seedbed_core::crd::{
+    ControlPlaneStatus, EtcdCluster, NodePool, RolloutPhase, RolloutStep, RotationPhase,
 };
-use seedbed_core::crd::{ControlPlaneStatus, NodePool, RolloutPhase, RolloutStep, RotationPhase};
 use seedbed_core::machine::MachinePod;
 use seedbed_core::objects::marks::RolloutWindow;
 use seedbed_core::pki::secret_names;
@@ -13,8 +14,9 @@ use seedbed_core::rollout::PlanStep;
 use super::facts::Facts;
 use super::finding::{Cause, Finding};
 use super::machine::{Machine, State};
+use super::shell::Shell;
 use crate::view::{is_outdated, rotation_step};
-use crate::{Outcome, Phase, is_false, joined, message, node_pool};
+use crate::{Phase, find, is_false, joined, message, node_pool};
 
 /// What a rollout does now: "restarting the API server on server-2 (2 of 3)".
 pub fn rollout_step(status: &ControlPlaneStatus) -> Option<String> {
@@ -76,31 +78,17 @@ pub(super) fn of_control_plane(
     is_explained: bool,
 ) -> Option<Finding> {
     let (view, shell) = (facts.view, &facts.shell);
-    let joining = joined(
-        machines
-            .iter()
-            .filter(|it| it.state == State::Joining)
-            .map(|it| it.name),
-    );
-    let is_held = true_reason(view.conditions(), RECONCILING) == Some(Reason::StepHeld);
     let lags = is_false(view.conditions(), UP_TO_DATE) && view.rotation().is_none();
     let working = |what: &str| Finding::new(Cause::Working, what);
-    let degraded = |what: &str, why: Option<&str>| {
-        Finding::new(Cause::Degraded, what)
-            .because(why)
-            .advise("look at the details", shell.seedbed("explain"))
-    };
+    let of_members = message(view.etcd_conditions(), MEMBERSHIP_SETTLED);
     Some(match facts.phase {
-        Phase::Deleting => return None,
-        Phase::Unseen => working("the operator has not seen this spec yet").advise(
-            "if this lasts for more than a minute, check that the operator runs and watches \
-             this namespace",
-            None,
-        ),
-        _ if let Some(finding) = of_rollout(facts).or_else(|| of_window(facts)) => finding,
-        _ if let Some(names) = joining => {
-            Finding::new(Cause::Joining, format!("waiting for {names} to join"))
+        Phase::Deleting | Phase::Unseen => return facts.object().unexplained(),
+        _ if let Some(finding) =
+            of_rollout(facts).or_else(|| of_window(view.etcd_cluster()?, shell)) =>
+        {
+            finding
         }
+        _ if let Some(finding) = of_joining(machines) => finding,
         _ if is_explained => return None,
         _ if facts.is_reloading() => working("updating agents or certificates, without a restart"),
         Phase::Ready if lags => outdated(facts),
@@ -110,24 +98,31 @@ pub(super) fn of_control_plane(
             "checking the cluster between two steps of a rollout",
         )
         .because(view.rollout().and_then(|it| it.message.as_ref())),
-        Phase::Changing if is_held => degraded(
-            "etcd's members cannot change safely",
-            facts.message(RECONCILING),
-        ),
-        Phase::Degraded => {
-            let of_members = message(view.etcd_conditions(), MEMBERSHIP_SETTLED);
-            // The status of the ControlPlane follows that of its EtcdCluster.
-            if true_reason(view.etcd_conditions(), RECONCILING) == Some(Reason::MembershipChanging)
-            {
-                return Some(working(of_members?));
-            }
-            degraded(
-                "the control plane is not ready",
-                of_members.or(facts.message(READY)),
-            )
-        }
-        _ => working(facts.message(RECONCILING)?),
+        // The status of the ControlPlane follows that of its EtcdCluster.
+        Phase::Degraded if let Some(finding) = of_membership(view.etcd_conditions()) => finding,
+        Phase::Degraded if of_members.is_some() => facts
+            .object()
+            .degraded("the control plane is not ready", of_members),
+        _ => return facts.object().unexplained(),
     })
+}
+
+/// etcd's members are changing, also between two steps.
+pub(super) fn of_membership(etcd: &[Condition]) -> Option<Finding> {
+    let settled = find(etcd, MEMBERSHIP_SETTLED)?;
+    (Reason::of(settled) == Some(Reason::MembershipChanging))
+        .then(|| Finding::new(Cause::Working, &settled.message))
+}
+
+pub(super) fn of_joining(machines: &[Machine<'_>]) -> Option<Finding> {
+    let joining = machines
+        .iter()
+        .filter(|machine| machine.state == State::Joining);
+    let names = joined(joining.map(|machine| machine.name))?;
+    Some(Finding::new(
+        Cause::Joining,
+        format!("waiting for {names} to join"),
+    ))
 }
 
 fn outdated(facts: &Facts<'_>) -> Finding {
@@ -168,10 +163,10 @@ fn of_rollout(facts: &Facts<'_>) -> Option<Finding> {
 }
 
 /// A machine may restart, and no member changes meanwhile.
-fn of_window(facts: &Facts<'_>) -> Option<Finding> {
-    let window = facts
-        .view
-        .etcd_status()?
+pub(super) fn of_window(cluster: &EtcdCluster, shell: &Shell<'_>) -> Option<Finding> {
+    let window = cluster
+        .status
+        .as_ref()?
         .pending_operation
         .as_ref()
         .filter(|it| it.is_window())?;
@@ -184,9 +179,8 @@ fn of_window(facts: &Facts<'_>) -> Option<Finding> {
     {
         return Some(Finding::new(Cause::RollingOut, format!("updating {name}")).on(name));
     }
-    let secret =
-        secret_names::machine_config(&facts.view.control_plane.name_any(), &name.parse().ok()?);
-    let end = facts.shell.kubectl_in_namespace(&[
+    let secret = secret_names::machine_config(&cluster.name_any(), &name.parse().ok()?);
+    let end = shell.kubectl_in_namespace(&[
         "annotate",
         "secret",
         &secret,
@@ -226,21 +220,17 @@ pub(super) fn of_rotation(facts: &Facts<'_>) -> Option<Finding> {
     })
 }
 
+/// What a pool means for its control plane, beside the findings about its workers.
 pub(super) fn of_pool(
     facts: &Facts<'_>,
     pool: &NodePool,
     machines: &[Machine<'_>],
 ) -> Option<Finding> {
-    let name = pool.name_any();
-    let status = pool.status.clone().unwrap_or_default();
-    let summary = node_pool::summary(pool, &status);
-    let why = message(&status.conditions, STALLED).or(message(&status.conditions, READY));
-    let is_explained = machines.iter().any(|it| {
-        it.state != State::Serving
-            && it
-                .pool
-                .is_some_and(|own| own.metadata.name == pool.metadata.name)
-    });
+    let (name, conditions) = (pool.name_any(), node_pool::conditions(pool));
+    let why = message(conditions, STALLED).or(message(conditions, READY));
+    let is_explained = machines
+        .iter()
+        .any(|machine| machine.state != State::Serving && machine.is_in(pool));
     let needs_person = |state: &str| {
         Finding::new(Cause::PoolStalled, format!("NodePool {name} {state}"))
             .because(why)
@@ -249,12 +239,8 @@ pub(super) fn of_pool(
                 facts.shell.seedbed_for("explain", &[&name]),
             )
     };
-    Some(match summary.phase {
-        _ if summary.exit_code() == Outcome::ActionNeeded.exit_code()
-            || node_pool::outcome(pool) == Outcome::ActionNeeded =>
-        {
-            needs_person("waits for you")
-        }
+    Some(match node_pool::progress(pool) {
+        Phase::Stalled | Phase::Paused => needs_person("waits for you"),
         _ if let Some(step) = pool_step(pool) => Finding::new(Cause::RollingOut, step),
         _ if is_explained || facts.phase != Phase::Ready => return None,
         Phase::Ready => return None,

@@ -1,45 +1,135 @@
 //! What stops the whole cluster, its operator, or a change.
 
-use kube::ResourceExt;
-use seedbed_core::conditions::{ETCD_HEALTHY, PAUSED, RECONCILING, Reason, STALLED, true_reason};
-use seedbed_core::crd::MemberStatus;
-use seedbed_core::objects::hold::Hold;
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use seedbed_core::conditions::{
+    AVAILABLE, CONTROLLERS_RUNNING, ENDPOINT_REACHABLE, ETCD_HEALTHY, RECONCILING, Reason, STALLED,
+    WRITES_ACCEPTED, serves_unseen, true_reason,
+};
+use seedbed_core::crd::{FailingWebhook, MemberStatus};
 use serde_json::json;
 
 use super::facts::Facts;
 use super::finding::{Cause, Finding};
 use super::machine::{Machine, State};
-use crate::probes::{Operator, Port, Refusal};
+use super::shell::Shell;
+use crate::probes::{Operator, Port, Probes, Refusal};
 use crate::view::{has_address, stand_ins};
-use crate::{Phase, joined, message, span, stalled};
+use crate::{Phase, find, joined, message, span};
 
+/// Within this time, the operator probes every member of etcd.
+const PROBED: SignedDuration = SignedDuration::from_secs(30);
 const POLICIES: &str = "validatingwebhookconfigurations,validatingadmissionpolicybindings";
 const KEEP_OR_GIVE_UP: &str = "to keep that cluster, delete this ControlPlane, and restore the \
     earlier one with its Secrets and ledger. To give it up, boot its machines from the new Secrets";
-const RESUME: &str = r#"{"spec":{"paused":false}}"#;
 
 /// Why etcd or admission refuses writes. An operator in the cluster stops with them.
 pub(super) fn of_writes(facts: &Facts<'_>) -> Option<Finding> {
-    let shell = &facts.shell;
-    let of_etcd = message(facts.view.etcd_conditions(), ETCD_HEALTHY).unwrap_or_default();
-    let (refusal, evidence) = match (&facts.probes.refusal, facts.phase) {
-        (Some((refusal, message)), _) => (refusal, &**message),
-        _ if facts.probes.operator.is_stopped() => return None,
-        (_, Phase::DatabaseFull) => (&Refusal::Full, of_etcd),
-        (_, Phase::DataCorrupt) => (&Refusal::Corrupt, of_etcd),
-        (_, Phase::QuorumLost) => {
-            let silent = facts.view.members().iter().filter(|it| it.id.is_none());
-            let silent = joined(silent.map(MemberStatus::display_name))
-                .unwrap_or_else(|| "the members".to_owned());
-            let advice = format!("bring back {silent} with the same disks, or go on without them");
-            return Some(
-                Finding::new(Cause::LostQuorum, "etcd has lost its quorum")
-                    .because([of_etcd])
-                    .advise(advice, shell.restore()),
-            );
-        }
+    let view = facts.view;
+    if let Some((refusal, evidence)) = &facts.probes.refusal {
+        return Some(of_refusal(refusal, evidence, &facts.shell, Shell::kubectl));
+    } else if facts.probes.operator.is_stopped() || facts.object().is_left_alone() {
+        return None;
+    }
+    let health = find(view.etcd_conditions(), ETCD_HEALTHY)?;
+    let has_api = serves_unseen(view.conditions());
+    let is_just_back = find(view.conditions(), AVAILABLE)
+        .is_some_and(|available| facts.is_within(PROBED, available.last_transition_time.0));
+    if has_api && is_just_back {
+        return Some(Finding::new(
+            Cause::Working,
+            "the API is back, and etcd has yet to be probed again",
+        ));
+    }
+    of_etcd(health, view.members(), has_api, &facts.shell)
+}
+
+/// What the condition `EtcdHealthy` says of etcd as a whole. `has_api`: an API server is ready through it, which proves a quorum.
+pub(super) fn of_etcd(
+    health: &Condition,
+    members: &[MemberStatus],
+    has_api: bool,
+    shell: &Shell<'_>,
+) -> Option<Finding> {
+    let silent = members.iter().filter(|member| member.id.is_none());
+    let silent =
+        joined(silent.map(MemberStatus::display_name)).unwrap_or_else(|| "the members".to_owned());
+    let unreachable = |proof: &str| {
+        Finding::new(Cause::UnreachableFromSeed, format!("etcd on {silent} is unreachable from the seed"))
+            .because([format!("{proof}, so etcd has its quorum")])
+            .advise("repair the route or the firewall between the seed and these machines. A restore would split the cluster", None)
+    };
+    // A cluster that manages itself has no operator then.
+    let how = if shell.up().is_some() {
+        ""
+    } else {
+        ". Create an EtcdRestore for that, or run"
+    };
+    let finding = match Reason::of(health)? {
+        Reason::DatabaseFull => of_refusal(&Refusal::Full, "", shell, Shell::kubectl),
+        Reason::DataCorrupt => of_refusal(&Refusal::Corrupt, "", shell, Shell::kubectl),
+        Reason::UnreachableFromSeed => unreachable("another voter is healthy"),
+        Reason::QuorumLost | Reason::StateUnknown if has_api => unreachable("an API server is ready"),
+        Reason::QuorumLost => Finding::new(Cause::LostQuorum, "etcd has lost its quorum")
+            .advise(format!("bring back {silent} with the same disks, or go on without them{how}"), shell.restore()),
+        Reason::StateUnknown => Finding::new(Cause::StateUnknown, "no machine of etcd answers the seed, so its state is unknown").advise(
+            "check that the machines are on, and the network between the seed and them. Restore a backup only if they are lost",
+            None,
+        ),
         _ => return None,
     };
+    Some(finding.because([&health.message]))
+}
+
+/// What the operator's checks of the workload cluster have found, but for the endpoint.
+pub(super) fn of_checks(facts: &Facts<'_>) -> impl Iterator<Item = Finding> {
+    let shell = &facts.shell;
+    let webhook = facts
+        .view
+        .status()
+        .and_then(|status| status.failing_webhook.clone());
+    let webhook = webhook
+        .zip(facts.failed(WRITES_ACCEPTED))
+        .map(|(webhook, evidence)| {
+            of_refusal(
+                &Refusal::Webhook(webhook),
+                evidence,
+                shell,
+                Shell::kubectl_in_workload,
+            )
+        });
+    let controllers = facts
+        .failed(CONTROLLERS_RUNNING)
+        .filter(|_| !facts.expects_restarts());
+    let controllers = controllers.map(|evidence| {
+        let logs = [
+            "-n",
+            "kube-system",
+            "logs",
+            "--prefix",
+            "-l",
+            "component in (kube-controller-manager,kube-scheduler)",
+        ];
+        Finding::new(
+            Cause::ControllerDown,
+            "the controller manager or the scheduler has no leader",
+        )
+        .because([evidence])
+        .advise(
+            "correct what keeps it from running. To read the logs",
+            shell.kubectl_in_workload(&logs),
+        )
+    });
+    webhook.into_iter().chain(controllers)
+}
+
+/// `kubectl` writes a command for the cluster that refuses.
+fn of_refusal<'a>(
+    refusal: &Refusal,
+    evidence: &str,
+    shell: &Shell<'a>,
+    kubectl: fn(&Shell<'a>, &[&str]) -> String,
+) -> Finding {
     let finding = match refusal {
         Refusal::Full => Finding::new(Cause::DatabaseFull, "etcd's database is full").advise(
             "Seedbed compacts it within two minutes. If that is not enough, delete objects, or \
@@ -55,10 +145,10 @@ pub(super) fn of_writes(facts: &Facts<'_>) -> Option<Finding> {
              `etcdctl endpoint hashkv --cluster`, and disarm the alarm. To see the members",
             shell.seedbed("explain"),
         ),
-        Refusal::Webhook {
+        Refusal::Webhook(FailingWebhook {
             name,
             configuration,
-        } => {
+        }) => {
             let patch =
                 json!({"webhooks": [{"name": name, "failurePolicy": "Ignore"}]}).to_string();
             Finding::new(
@@ -69,24 +159,27 @@ pub(super) fn of_writes(facts: &Facts<'_>) -> Option<Finding> {
                 "repair its backend, or let requests pass unchecked while it is down",
                 configuration
                     .as_ref()
-                    .map(|it| shell.kubectl(&["patch", it, "-p", &patch])),
+                    .map(|listing| kubectl(shell, &["patch", listing, "-p", &patch])),
             )
         }
         Refusal::Denied => {
             Finding::new(Cause::WritesDenied, "a policy denies the operator's writes").advise(
                 "exempt the operator's namespace from that policy. To find it",
-                shell.kubectl(&["get", POLICIES]),
+                kubectl(shell, &["get", POLICIES]),
             )
         }
     };
-    Some(finding.because([evidence]))
+    finding.because([evidence])
 }
 
 pub(super) fn of_endpoint(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Option<Finding> {
-    facts
-        .probes
-        .endpoint
-        .filter(|port| *port != Port::Answers)?;
+    let reported = facts.failed(ENDPOINT_REACHABLE);
+    // This computer may lack a route to the endpoint, unless it has one to the machines.
+    let has_route =
+        facts.probes.has_relay || machines.iter().any(|machine| !machine.ports.is_empty());
+    if reported.is_none() && !(has_route && facts.probes.endpoint == Some(Port::Silent)) {
+        return None;
+    }
     let spec = &facts.view.control_plane.spec;
     let url = facts.view.status()?.endpoint.as_ref()?;
     let parsed: http::Uri = url.parse().ok()?;
@@ -95,11 +188,7 @@ pub(super) fn of_endpoint(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Option
     let is_explained = machines
         .iter()
         .any(|it| owner.is_some_and(|owner| owner.name == it.name) && it.state != State::Serving);
-    let has_route = machines.iter().any(|it| !it.ports.is_empty());
-    if let Some(other) = stand_ins(&facts.view.control_plane)
-        .first()
-        .filter(|_| has_route)
-    {
+    if let Some(other) = stand_ins(&facts.view.control_plane).first() {
         let finding = Finding::new(
             Cause::EndpointHostGone,
             format!("{url} does not answer, and is no server of this cluster"),
@@ -121,11 +210,12 @@ pub(super) fn of_endpoint(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Option
         true => "the service seedbed-virtual-ip on the servers should hold that address",
         false => "spec.endpoint has no virtualIP, so Seedbed does not serve that address",
     };
-    (has_route && !is_explained).then(|| {
+    (!is_explained).then(|| {
         Finding::new(
             Cause::EndpointDown,
             format!("the endpoint {url} does not answer"),
         )
+        .because(reported)
         .because(["an API server answers at its own address", served_by])
         .advise(
             "repair what serves the endpoint, or correct spec.endpoint and apply that",
@@ -134,40 +224,37 @@ pub(super) fn of_endpoint(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Option
     })
 }
 
-pub(super) fn of_operator(facts: &Facts<'_>) -> Option<Finding> {
-    match &facts.probes.operator {
+pub(super) fn of_operator(
+    probes: &Probes,
+    progress: Phase,
+    shell: &Shell<'_>,
+    now: Timestamp,
+) -> Option<Finding> {
+    match &probes.operator {
         Operator::Stopped {
             namespace,
             last_seen,
-        } if facts.phase != Phase::Paused => {
+        } if progress != Phase::Paused => {
             let lease = last_seen.map_or_else(
                 || "its Lease is gone".to_owned(),
-                |last| {
-                    format!(
-                        "its Lease was last renewed {} ago",
-                        span(facts.view.now, last)
-                    )
-                },
+                |last| format!("its Lease was last renewed {} ago", span(now, last)),
             );
             let finding = Finding::new(
                 Cause::OperatorDown,
                 "no operator runs, so nothing is repaired, renewed or backed up",
             )
             .because([lease]);
-            let own = facts
-                .probes
+            let own = probes
                 .pods
                 .iter()
                 .filter(|(pod, _)| pod.namespace == *namespace);
             let finding =
                 finding.because(own.map(|(pod, _)| format!("pod {} {}", pod.name, pod.message)));
-            Some(match facts.shell.up() {
+            Some(match shell.up() {
                 Some(up) => finding.advise("install it again", up),
                 None => finding.advise(
                     "start the operator. To see why it has stopped",
-                    facts
-                        .shell
-                        .kubectl(&["-n", namespace, "get", "deployments,pods"]),
+                    shell.kubectl(&["-n", namespace, "get", "deployments,pods"]),
                 ),
             })
         }
@@ -185,38 +272,11 @@ pub(super) fn of_operator(facts: &Facts<'_>) -> Option<Finding> {
 /// Why the operator waits for a person.
 pub(super) fn of_phase(facts: &Facts<'_>) -> Option<Finding> {
     let (view, shell) = (facts.view, &facts.shell);
-    let object = &view.control_plane;
-    let is_moved = matches!(
-        true_reason(view.conditions(), PAUSED),
-        Some(Reason::Moved | Reason::Moving)
-    );
-    let moved = Hold::of_move(object).map(|hold| hold.message()).or(facts
-        .message(PAUSED)
-        .filter(|_| is_moved)
-        .map(str::to_owned));
-    let name = object.name_any();
-    let resume = [
-        "patch",
-        "controlplanes.seedbed.dev",
-        &name,
-        "--type=merge",
-        "-p",
-        RESUME,
-    ];
     let rows = view
         .machines()
         .filter_map(|row| Some(format!("{}: {}", row.name, row.message.as_ref()?)));
     let lacks_addon = true_reason(view.conditions(), RECONCILING) == Some(Reason::AddonFailed);
     Some(match facts.phase {
-        Phase::Paused if let Some(how) = moved => {
-            Finding::new(Cause::Moved, "this seed does not manage the cluster").advise(how, None)
-        }
-        Phase::Paused => Finding::new(
-            Cause::Paused,
-            "spec.paused is set, so nothing is repaired or renewed",
-        )
-        .advise("resume it", shell.kubectl_in_namespace(&resume)),
-        Phase::Stalled => of_stall(facts),
         Phase::EtcdStalled => Finding::new(Cause::Stalled, "its EtcdCluster is stalled")
             .because(view.etcd.as_ref().err())
             .because(message(view.etcd_conditions(), STALLED))
@@ -237,34 +297,6 @@ pub(super) fn of_phase(facts: &Facts<'_>) -> Option<Finding> {
                 .because(facts.message(RECONCILING))
                 .advise("correct the addon, and apply it", shell.up())
         }
-        _ => return None,
+        _ => return facts.object().obstacle(),
     })
-}
-
-fn of_stall(facts: &Facts<'_>) -> Finding {
-    let (conditions, plan) = (facts.view.conditions(), facts.shell.seedbed("plan"));
-    let new = |cause, what: &str| Finding::new(cause, what).because(facts.message(STALLED));
-    match true_reason(conditions, STALLED) {
-        Some(Reason::AwaitingApproval) => {
-            new(Cause::AwaitingApproval, "a change needs your approval")
-                .advise("read its plan first", plan)
-        }
-        Some(Reason::RolloutHeld) => new(Cause::Stalled, "the rollout is blocked")
-            .advise("remove that obstacle. To see what waits for it", plan),
-        Some(Reason::RolloutFailed) => new(Cause::Stalled, "the rollout has failed").advise(
-            "correct the spec, or approve the plan to try again. To read it",
-            plan,
-        ),
-        _ => {
-            let general = stalled(conditions);
-            new(
-                Cause::Stalled,
-                &format!("the control plane is {}", general.is),
-            )
-            .advise(
-                general.act + ", and apply the manifest again",
-                facts.shell.up(),
-            )
-        }
-    }
 }

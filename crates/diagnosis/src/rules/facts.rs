@@ -2,12 +2,13 @@
 
 use jiff::{SignedDuration, Timestamp};
 use seedbed_core::conditions::{Reason, UP_TO_DATE};
-use seedbed_core::crd::{NodePool, RolloutPhase};
+use seedbed_core::crd::{ControlPlane, NodePool, RolloutPhase};
 
+use super::object::Object;
 use super::shell::{Flags, Shell};
 use crate::probes::Probes;
 use crate::view::View;
-use crate::{Phase, find, message};
+use crate::{Phase, find, is_false, message};
 
 /// How long a new machine or pod may take to get ready.
 pub(super) const STARTING: SignedDuration = SignedDuration::from_mins(2);
@@ -16,31 +17,49 @@ const RELOADING: SignedDuration = SignedDuration::from_mins(5);
 
 pub struct Facts<'a> {
     pub view: &'a View,
-    pub pools: &'a [NodePool],
+    pub pools: Vec<&'a NodePool>,
     pub probes: &'a Probes,
     pub shell: Shell<'a>,
+    /// What the operator does with the control plane, whatever its health.
     pub phase: Phase,
 }
 
 impl<'a> Facts<'a> {
     pub fn new(
         view: &'a View,
-        pools: &'a [NodePool],
+        pools: impl IntoIterator<Item = &'a NodePool>,
         probes: &'a Probes,
         flags: &'a Flags,
     ) -> Self {
         Self {
             view,
-            pools,
+            pools: pools.into_iter().collect(),
             probes,
             shell: Shell::of(&view.control_plane, flags),
-            phase: view.phase(),
+            phase: view.progress(),
+        }
+    }
+
+    pub(super) fn object(&self) -> Object<'_, ControlPlane> {
+        Object {
+            object: &self.view.control_plane,
+            noun: "the control plane",
+            conditions: self.view.conditions(),
+            progress: self.phase,
+            shell: &self.shell,
         }
     }
 
     /// That of a condition of the ControlPlane.
     pub(super) fn message(&self, type_: &str) -> Option<&'a str> {
         message(self.view.conditions(), type_)
+    }
+
+    /// The evidence of one of the operator's checks, if it has failed.
+    pub(super) fn failed(&self, check: &str) -> Option<&'a str> {
+        let has_failed =
+            is_false(self.view.conditions(), check) && !self.probes.operator.is_stopped();
+        self.message(check).filter(|_| has_failed)
     }
 
     pub(super) fn is_within(&self, time: SignedDuration, since: Timestamp) -> bool {

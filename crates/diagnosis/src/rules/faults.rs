@@ -2,7 +2,8 @@
 
 use kube::ResourceExt;
 use seedbed_core::builtin;
-use seedbed_core::crd::FailingPod;
+use seedbed_core::conditions::AVAILABLE;
+use seedbed_core::crd::{FailingPod, MachineConfig};
 use seedbed_core::domain::NodeName;
 use seedbed_core::objects::ledger::is_restored;
 
@@ -13,34 +14,14 @@ use super::machine::{Machine, State};
 use super::shell::{Shell, is_script};
 use crate::probes::Symptom;
 use crate::probes::{Port, Probes, Service};
-use crate::{Phase, joined, span};
+use crate::{Phase, Tone, is_false, joined};
 
 const ETCD_LOG: &str = r#""sudo sh -c 'tail -n 40 /var/log/pods/*/etcd/*.log'""#;
 const API_SERVER_LOG: &str = r#""sudo sh -c 'tail -n 40 /var/log/pods/*/kube-apiserver/*.log'""#;
 const KUBELET_LOG: &str = "sudo journalctl -u kubelet -n 30";
 
 pub(super) fn of_machines(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Vec<Finding> {
-    let reported = facts
-        .view
-        .status()
-        .into_iter()
-        .flat_map(|it| &it.failing_pods);
-    let reported = reported.filter(|pod| {
-        facts
-            .probes
-            .pods
-            .iter()
-            .all(|(seen, _)| seen.name != pod.name)
-    });
-    let seen = facts.probes.pods.iter().map(|(pod, log)| (pod, &log[..]));
-    let mut loose = of_symptoms(&facts.probes.symptoms);
-    for (pod, log) in seen.chain(reported.map(|pod| (pod, &[][..]))) {
-        let finding = of_pod(pod, log, &facts.shell);
-        loose.push(addons::attribute(facts, &pod.namespace, &pod.name, finding));
-    }
-    if facts.expects_restarts() {
-        loose.retain(|it| !matches!(it.cause, Cause::PodFailing | Cause::AddonUnready));
-    }
+    let mut loose = of_programs(facts);
     let mut found = Vec::new();
     for machine in machines {
         let mut own: Vec<_> = loose
@@ -53,7 +34,7 @@ pub(super) fn of_machines(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Vec<Fi
                 let evidence = own
                     .iter()
                     .flat_map(|it| [&it.message].into_iter().chain(&it.evidence));
-                found.push(of_fault(facts, machine, cause).because(evidence));
+                found.push(of_fault(&facts.shell, machine, cause).because(evidence));
             }
             State::Changing | State::Leaving if !facts.probes.is_overdue => {}
             State::Joining
@@ -83,8 +64,61 @@ pub(super) fn of_machines(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Vec<Fi
     }
     let groups = machines
         .chunk_by(|a, b| a.pool.map(|it| &it.metadata.name) == b.pool.map(|it| &it.metadata.name));
-    found.extend(groups.filter_map(|group| unprovisioned(facts, group)));
+    found.extend(groups.filter_map(|group| of_blank_machines(facts, group)));
+    let has_no_api = is_false(facts.view.conditions(), AVAILABLE) && facts.phase == Phase::Degraded;
+    for finding in &mut found {
+        let is_about = |machine: &&Machine<'_>| finding.machine.as_deref() == Some(machine.name);
+        match machines.iter().find(is_about) {
+            Some(machine) if !machine.is_server => finding.is_concern = true,
+            Some(Machine {
+                state: State::Broken(_),
+                ..
+            }) if has_no_api => finding.severity = Tone::Critical,
+            _ => {}
+        }
+    }
     found
+}
+
+/// What is wrong with pods and services, whatever the state of their machines.
+fn of_programs(facts: &Facts<'_>) -> Vec<Finding> {
+    let reported = facts
+        .view
+        .status()
+        .into_iter()
+        .flat_map(|it| &it.failing_pods);
+    let reported = reported.filter(|pod| {
+        facts
+            .probes
+            .pods
+            .iter()
+            .all(|(seen, _)| seen.name != pod.name)
+    });
+    let seen = facts.probes.pods.iter().map(|(pod, log)| (pod, &log[..]));
+    let mut found = of_symptoms(&facts.probes.symptoms);
+    for (pod, log) in seen.chain(reported.map(|pod| (pod, &[][..]))) {
+        let finding = of_pod(pod, log, &facts.shell);
+        found.push(addons::attribute(facts, &pod.namespace, &pod.name, finding));
+    }
+    if facts.expects_restarts() {
+        found.retain(|it| !matches!(it.cause, Cause::PodFailing | Cause::AddonUnready));
+    }
+    found
+}
+
+/// The `machines` are those of the control plane, or of one pool.
+fn of_blank_machines(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Option<Finding> {
+    let own = &facts.view.control_plane;
+    let (object, config, has_old_disks) = match machines[0].pool {
+        Some(pool) => (pool.name_any(), &pool.spec.machine_config, false),
+        None => (
+            own.name_any(),
+            &own.spec.machine_config,
+            is_restored(facts.view.etcd_cluster()),
+        ),
+    };
+    let due = due_for_set_up(facts, machines);
+    unprovisioned(due, &object, config.as_ref(), has_old_disks, &facts.shell)
 }
 
 fn lacks_network(facts: &Facts<'_>, machines: &[Machine<'_>]) -> bool {
@@ -95,12 +129,12 @@ fn lacks_network(facts: &Facts<'_>, machines: &[Machine<'_>]) -> bool {
             .any(|it| it.state == State::Broken(Cause::NodeNotReady))
 }
 
-fn of_fault(facts: &Facts<'_>, machine: &Machine<'_>, cause: Cause) -> Finding {
+pub(super) fn of_fault(shell: &Shell<'_>, machine: &Machine<'_>, cause: Cause) -> Finding {
     let name = machine.name;
     let finding = match cause {
         Cause::MachineDown => {
             let parts = [
-                machine.pool.is_none().then_some("API server"),
+                machine.is_server.then_some("API server"),
                 machine.member.map(|_| "etcd member"),
                 machine.pool.map(|_| "kubelet"),
                 machine.agent.map(|_| "agent"),
@@ -110,11 +144,12 @@ fn of_fault(facts: &Facts<'_>, machine: &Machine<'_>, cause: Cause) -> Finding {
                 .because(silent.map(|parts| format!("there is no answer from its {parts}")))
                 .advise(
                     "bring the machine back, or replace it in spec.machines and apply that",
-                    facts.shell.up(),
+                    shell.up(),
                 )
         }
-        _ => of_static_pods(&facts.shell, machine, cause)
-            .unwrap_or_else(|| of_host(facts, machine, cause)),
+        _ => {
+            of_static_pods(shell, machine, cause).unwrap_or_else(|| of_host(shell, machine, cause))
+        }
     };
     finding.on(name)
 }
@@ -178,22 +213,21 @@ fn of_static_pods(shell: &Shell<'_>, machine: &Machine<'_>, cause: Cause) -> Opt
 }
 
 /// A fault of the kubelet, its Node or the agent, which `seedbed up` repairs.
-fn of_host(facts: &Facts<'_>, machine: &Machine<'_>, cause: Cause) -> Finding {
-    let (name, shell) = (machine.name, &facts.shell);
+fn of_host(shell: &Shell<'_>, machine: &Machine<'_>, cause: Cause) -> Finding {
+    let name = machine.name;
     let new = |message: String| Finding::new(cause, message);
     let finding = match cause {
-        Cause::KubeletDown => new(format!("the kubelet on {name} is down"))
-            .because(of_port(machine, Service::Kubelet)),
+        Cause::KubeletDown => new(format!("the kubelet on {name} is down")).because(
+            of_port(machine, Service::Kubelet)
+                .or(Some("the machine answers, but its kubelet does not")),
+        ),
         Cause::NodeMissing => new(format!("{name} has no Node"))
             .because(["the Node was deleted, or the kubelet cannot register it"]),
         Cause::AgentDown => {
-            let last_seen = machine
-                .agent
-                .and_then(|it| it.last_seen.as_ref()?.parse().ok());
-            let age = last_seen.map(|time| span(facts.view.now, time));
+            let last_seen = machine.agent.and_then(|agent| agent.last_seen.as_ref());
             new(format!("the agent on {name} is down"))
                 .because(of_port(machine, Service::Agent))
-                .because(age.map(|age| format!("the operator last reached it {age} ago")))
+                .because(last_seen.map(|time| format!("the operator last reached it at {time}")))
         }
         _ => {
             let of_node = machine.node.and_then(|it| it.unready.as_deref());
@@ -205,6 +239,10 @@ fn of_host(facts: &Facts<'_>, machine: &Machine<'_>, cause: Cause) -> Finding {
         .is_none_or(|it| is_script(it.spec.machine_config.as_ref()));
     match shell.up().filter(|_| is_over_ssh) {
         Some(up) => finding.advise("repair the machine over SSH", up),
+        None if matches!(cause, Cause::KubeletDown | Cause::NodeMissing) => finding.advise(
+            "restart the kubelet. If that does not help, read its log with journalctl -u kubelet",
+            shell.ssh(machine.destination, "sudo systemctl restart kubelet"),
+        ),
         None => finding.advise(
             "read the kubelet's log",
             shell.ssh(machine.destination, KUBELET_LOG),
@@ -212,9 +250,18 @@ fn of_host(facts: &Facts<'_>, machine: &Machine<'_>, cause: Cause) -> Finding {
     }
 }
 
-/// One finding for the `machines` of one object that have yet to be set up.
-fn unprovisioned(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Option<Finding> {
-    let names: Vec<&str> = to_set_up(facts, machines).collect();
+/// One finding for the machines of one `object` that are `due` to be set up.
+pub(super) fn unprovisioned<'a>(
+    due: impl Iterator<Item = &'a Machine<'a>>,
+    object: &str,
+    config: Option<&MachineConfig>,
+    has_old_disks: bool,
+    shell: &Shell<'_>,
+) -> Option<Finding> {
+    // Others may have written the status, and these names end up in commands.
+    let due = due.filter(|machine| machine.name.parse::<NodeName>().is_ok());
+    let (names, secrets): (Vec<_>, Vec<_>) =
+        due.map(|machine| (machine.name, machine.secret)).unzip();
     let mut finding = Finding::new(
         Cause::AwaitingMachines,
         format!("{} must be set up", joined(names.iter().copied())?),
@@ -222,21 +269,13 @@ fn unprovisioned(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Option<Finding>
     if let [only] = names[..] {
         finding = finding.on(only);
     }
-    let own = &facts.view.control_plane;
-    let (object, config, has_old_disks) = match machines[0].pool {
-        Some(pool) => (pool.name_any(), &pool.spec.machine_config, false),
-        None => (
-            own.name_any(),
-            &own.spec.machine_config,
-            is_restored(facts.view.etcd_cluster()),
-        ),
-    };
-    let deliver = || facts.shell.deliver(&object, &names);
-    let (how, command) = match is_script(config.as_ref()) {
-        true => (
-            "do that over SSH",
-            facts.shell.up().or_else(|| Some(deliver())),
-        ),
+    if !is_script(config) {
+        let secrets = joined(secrets.into_iter().flatten());
+        finding = finding.because(secrets.map(|names| format!("the user data is in {names}")));
+    }
+    let deliver = || shell.deliver(object, &names);
+    let (how, command) = match is_script(config) {
+        true => ("do that over SSH", shell.up().or_else(|| Some(deliver()))),
         false => ("boot each machine with the user data in its Secret", None),
     };
     let first = match has_old_disks {
@@ -250,7 +289,10 @@ fn unprovisioned(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Option<Finding>
 }
 
 /// Machines that run another cluster are never named, not even one that is off.
-pub fn to_set_up<'a>(facts: &Facts<'_>, machines: &[Machine<'a>]) -> impl Iterator<Item = &'a str> {
+pub(crate) fn due_for_set_up<'a>(
+    facts: &Facts<'_>,
+    machines: &'a [Machine<'a>],
+) -> impl Iterator<Item = &'a Machine<'a>> + use<'a> {
     let takes_servers = matches!(
         facts.phase,
         Phase::AwaitingMachines
@@ -259,12 +301,9 @@ pub fn to_set_up<'a>(facts: &Facts<'_>, machines: &[Machine<'a>]) -> impl Iterat
             | Phase::Degraded
             | Phase::Ready
     );
-    let due = machines
-        .iter()
-        .filter(move |it| it.state == State::Unprovisioned && (takes_servers || it.pool.is_some()));
-    // Others may have written the status, and these names end up in commands.
-    due.map(|it| it.name)
-        .filter(|name| name.parse::<NodeName>().is_ok())
+    machines.iter().filter(move |machine| {
+        machine.state == State::Unprovisioned && (takes_servers || !machine.is_server)
+    })
 }
 
 /// What pods and machines say themselves. That needs no status, so it also works while a cluster is founded.

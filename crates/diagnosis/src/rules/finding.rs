@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use seedbed_core::conditions::Reason;
 use seedbed_core::domain::untrusted;
 use serde::Serialize;
 
@@ -10,9 +11,21 @@ use crate::Tone;
 /// Most lines of evidence for one finding.
 const EVIDENCE: usize = 6;
 
-/// The worst comes first. The names are the `reason` in JSON, so they never change.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub enum Cause {
+macro_rules! causes {
+    ($($name:ident,)+) => {
+        /// The worst comes first. The names are the `reason` in a status and in JSON, so they never change.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+        pub enum Cause { $($name,)+ }
+
+        impl Cause {
+            pub fn as_str(self) -> &'static str {
+                match self { $(Self::$name => stringify!($name),)+ }
+            }
+        }
+    };
+}
+
+causes! {
     // The cluster does not serve, or nothing repairs it.
     Restoring,
     Foreign,
@@ -22,6 +35,7 @@ pub enum Cause {
     LostQuorum,
     NoContact,
     NoSurvivor,
+    StateUnknown,
     NoApi,
     DataCorrupt,
     DatabaseFull,
@@ -29,9 +43,11 @@ pub enum Cause {
     WritesDenied,
     EndpointDown,
     OperatorDown,
+    ControllerDown,
     MachinesInUse,
     Stalled,
-    // One machine is broken.
+    // Machines are broken.
+    UnreachableFromSeed,
     MachineDown,
     DiskFull,
     MemberDamagedAgain,
@@ -91,11 +107,6 @@ impl Cause {
         }
     }
 
-    /// Whether it is about something else than the control plane. JSON lists those as `concerns`.
-    pub fn is_concern(self) -> bool {
-        (Self::PoolStalled..Self::OperatorLate).contains(&self)
-    }
-
     /// Whether it is wrong even on a machine that is still starting. A command that waits reports only these at first.
     pub fn is_definite(self) -> bool {
         matches!(
@@ -128,6 +139,9 @@ pub struct Finding {
     pub advice: Option<String>,
     /// A whole line for a shell.
     pub command: Option<String>,
+    /// It is about something else than the object itself, such as its backups or workers. JSON lists those as `concerns`.
+    #[serde(skip)]
+    pub is_concern: bool,
 }
 
 impl Finding {
@@ -140,6 +154,7 @@ impl Finding {
             evidence: Vec::new(),
             advice: None,
             command: None,
+            is_concern: (Cause::PoolStalled..Cause::OperatorLate).contains(&cause),
         }
     }
 
@@ -170,6 +185,31 @@ impl Finding {
         self.advice = Some(untrusted(advice.as_ref(), 1024));
         self.command = command.into();
         self
+    }
+
+    /// The reason of `Ready`, if this makes it false although the operator has nothing left to do.
+    pub(crate) fn unready_reason(&self) -> Option<Reason> {
+        match self.cause {
+            Cause::EndpointDown => Some(Reason::EndpointDown),
+            Cause::ControllerDown => Some(Reason::ControllerDown),
+            Cause::WebhookDown => Some(Reason::WebhookDown),
+            Cause::KubeletDown if !self.is_concern => Some(Reason::KubeletDown),
+            _ => None,
+        }
+    }
+
+    /// The reason of `Stalled`, if this lasts. The operator can end none of these.
+    pub(crate) fn stalled_reason(&self) -> Option<Reason> {
+        match self.cause {
+            Cause::LostQuorum => Some(Reason::QuorumLost),
+            Cause::StateUnknown => Some(Reason::StateUnknown),
+            Cause::DataCorrupt => Some(Reason::DataCorrupt),
+            Cause::DatabaseFull => Some(Reason::DatabaseFull),
+            Cause::MachinesInUse => Some(Reason::MachinesInUse),
+            _ if self.severity != Tone::Critical => None,
+            cause if cause.tone() == Tone::Warning => Some(Reason::NoApiServer),
+            _ => self.unready_reason(),
+        }
     }
 
     /// The cause and what to do, for lists.

@@ -2,11 +2,12 @@
 
 use seedbed_core::conditions::MEMBERSHIP_SETTLED;
 use seedbed_core::crd::{
-    self, AgentStatus, MachineStatus, MemberRole, MemberStatus, NodePool, RolloutPhase,
-    WorkerStatus,
+    self, AgentStatus, EtcdCluster, MachineStatus, MemberRole, MemberStatus, NodePool,
+    RolloutPhase, WorkerStatus,
 };
 use seedbed_core::machine::member::MemberFault;
 use seedbed_core::membership::MAX_ATTEMPTS;
+use seedbed_core::objects::etcd_cluster::owner;
 use seedbed_core::objects::ledger::{self, is_restored};
 
 use super::facts::{Facts, STARTING};
@@ -61,6 +62,10 @@ pub struct Machine<'a> {
     pub name: &'a str,
     pub state: State,
     pub pool: Option<&'a NodePool>,
+    /// It is a machine of the control plane.
+    pub(super) is_server: bool,
+    /// Name of its machine-config Secret.
+    pub(super) secret: Option<&'a str>,
     /// For ssh.
     pub(super) destination: &'a str,
     /// What the operator says of it.
@@ -70,9 +75,13 @@ pub struct Machine<'a> {
     pub(super) agent: Option<&'a AgentStatus>,
     pub(super) node: Option<&'a Node>,
     pub(super) ports: Vec<(Service, Port)>,
+    /// It should have an agent, which has yet to answer for the first time.
+    pub(super) awaits_agent: bool,
     is_api_ready: Option<bool>,
     has_node: bool,
     is_node_ready: bool,
+    is_kubelet_down: bool,
+    has_disk_pressure: bool,
     /// An API server has just failed to reach it.
     is_unreached: bool,
 }
@@ -80,11 +89,70 @@ pub struct Machine<'a> {
 pub(super) fn all<'a>(facts: &Facts<'a>) -> Vec<Machine<'a>> {
     let rows = facts.view.status().into_iter().flat_map(|it| &it.machines);
     let mut all: Vec<_> = rows.map(|row| server(facts, row)).collect();
-    for pool in facts.pools {
-        let rows = pool.status.iter().flat_map(|it| &it.machines);
-        all.extend(rows.map(|row| worker(facts, pool, row)));
-    }
+    all.extend(facts.pools.iter().flat_map(|pool| workers(facts, pool)));
     all
+}
+
+pub(super) fn workers<'a>(
+    facts: &Facts<'a>,
+    pool: &'a NodePool,
+) -> impl Iterator<Item = Machine<'a>> {
+    let rows = pool.status.iter().flat_map(|status| &status.machines);
+    rows.map(move |row| worker(facts, pool, row))
+}
+
+/// The machines of an EtcdCluster, as far as it knows them. Its ControlPlane knows more of those that it owns.
+pub(super) fn of_members(cluster: &EtcdCluster, progress: Phase) -> Vec<Machine<'_>> {
+    let Some((status, recorded)) = cluster.status.as_ref().zip(ledger::founded(Some(cluster)))
+    else {
+        return Vec::new();
+    };
+    let is_founding = matches!(progress, Phase::AwaitingMachines | Phase::Starting);
+    let machines = recorded.slots.iter().map(|slot| {
+        let name = &slot.machine;
+        let listed = cluster
+            .spec
+            .machines
+            .iter()
+            .find(|listed| listed.name == *name);
+        let row = status.machines.iter().find(|row| row.name == *name);
+        let mut machine = Machine {
+            name,
+            secret: row.and_then(|row| row.secret_name.as_deref()),
+            destination: listed
+                .and_then(|listed| destination(listed.ssh.as_ref(), Some(&listed.address)))
+                .unwrap_or(name),
+            member: status
+                .members
+                .iter()
+                .find(|member| member.machine.as_ref() == Some(name)),
+            agent: row.and_then(|row| row.agent.as_ref()),
+            has_node: true,
+            is_node_ready: true,
+            ..Machine::default()
+        };
+        let pending = status
+            .pending_operation
+            .as_ref()
+            .filter(|step| step.machine.as_ref() == Some(name));
+        machine.state = match machine.fault() {
+            _ if !slot.started
+                && owner(cluster).is_none()
+                && machine.agent_answers() != Some(true) =>
+            {
+                State::Unprovisioned
+            }
+            _ if !slot.started => State::Joining,
+            _ if listed.is_none() || pending.is_some_and(|step| step.is_delayed()) => {
+                State::Leaving
+            }
+            _ if pending.is_some_and(|step| step.is_window()) => State::Changing,
+            Some(_) if is_founding || machine.is_learner() => State::Joining,
+            fault => fault.map_or(State::Serving, State::Broken),
+        };
+        machine
+    });
+    machines.collect()
 }
 
 fn destination<'a>(ssh: Option<&'a crd::Ssh>, address: Option<&'a String>) -> Option<&'a String> {
@@ -102,6 +170,9 @@ fn server<'a>(facts: &Facts<'a>, row: &'a MachineStatus) -> Machine<'a> {
         destination: listed
             .and_then(|it| destination(it.ssh.as_ref(), Some(&it.address)))
             .unwrap_or(&row.name),
+        is_server: true,
+        awaits_agent: spec.has_agent() && row.agent.is_none(),
+        secret: row.secret_name.as_deref(),
         message: row.message.as_deref(),
         drift: &row.drift,
         member: etcd.and(view.members().iter().find(|it| is_it(&it.machine))),
@@ -109,6 +180,8 @@ fn server<'a>(facts: &Facts<'a>, row: &'a MachineStatus) -> Machine<'a> {
         is_api_ready: Some(row.api_server_ready == Some(true)),
         has_node: row.kubelet_version.is_some(),
         is_node_ready: row.node_ready == Some(true),
+        is_kubelet_down: row.kubelet_down == Some(true),
+        has_disk_pressure: row.disk_pressure == Some(true),
         ..Machine::default()
     }
     .probed(facts);
@@ -129,12 +202,7 @@ fn server<'a>(facts: &Facts<'a>, row: &'a MachineStatus) -> Machine<'a> {
     let pending = etcd
         .and_then(|it| it.status.as_ref()?.pending_operation.as_ref())
         .filter(|it| is_it(&it.machine));
-    let rollout = view
-        .rollout()
-        .filter(|it| it.phase == RolloutPhase::Rolling && is_it(&it.machine));
-    let is_learner = machine
-        .member
-        .is_some_and(|it| matches!(it.role, Some(MemberRole::Learner | MemberRole::Unstarted)));
+    let rollout = view.rollout().filter(|rollout| is_it(&rollout.machine));
     // A new voter's API server starts only after its promotion.
     let is_new_voter = slot.is_some_and(|it| it.generation > 0)
         && find(view.etcd_conditions(), MEMBERSHIP_SETTLED)
@@ -157,11 +225,11 @@ fn server<'a>(facts: &Facts<'a>, row: &'a MachineStatus) -> Machine<'a> {
         Some(Cause::MachineDown) if etcd.is_some() && !is_founding => {
             State::Broken(Cause::MachineDown)
         }
-        _ if rollout.is_some() => State::Changing,
+        _ if rollout.is_some_and(|own| own.phase == RolloutPhase::Rolling) => State::Changing,
         Some(Cause::ApiServerDown | Cause::NodeMissing | Cause::NodeNotReady) if is_new_voter => {
             State::Joining
         }
-        Some(_) if is_learner || is_founding => State::Joining,
+        Some(_) if machine.is_learner() || is_founding => State::Joining,
         fault => machine.at_rest(facts, fault),
     };
     machine
@@ -177,6 +245,8 @@ fn worker<'a>(facts: &Facts<'a>, pool: &'a NodePool, row: &'a WorkerStatus) -> M
     let mut machine = Machine {
         name: &row.name,
         pool: Some(pool),
+        awaits_agent: pool.spec.has_agent() && row.agent.is_none(),
+        secret: row.secret_name.as_deref(),
         destination: listed
             .and_then(|it| destination(it.ssh.as_ref(), it.address.as_ref()))
             .unwrap_or(&row.name),
@@ -184,6 +254,8 @@ fn worker<'a>(facts: &Facts<'a>, pool: &'a NodePool, row: &'a WorkerStatus) -> M
         agent: row.agent.as_ref(),
         has_node: row.joined == Some(true),
         is_node_ready: row.node_ready == Some(true),
+        is_kubelet_down: row.kubelet_down == Some(true),
+        has_disk_pressure: row.disk_pressure == Some(true),
         ..Machine::default()
     }
     .probed(facts);
@@ -195,6 +267,7 @@ fn worker<'a>(facts: &Facts<'a>, pool: &'a NodePool, row: &'a WorkerStatus) -> M
     let rollout = pool.status.as_ref().and_then(|it| it.rollout.as_ref());
     let is_blank = !machine.has_node
         && row.joined != Some(true)
+        && row.node_deleted != Some(true)
         && machine.port(Service::Kubelet) != Some(Port::Answers);
     machine.state = match machine.fault() {
         _ if listed.is_none() || is_draining => State::Leaving,
@@ -223,6 +296,7 @@ impl<'a> Machine<'a> {
             self.node = nodes.get(self.name);
             self.has_node = self.node.is_some();
             self.is_node_ready = self.node.is_some_and(|it| it.unready.is_none());
+            self.has_disk_pressure = self.node.is_some_and(|node| node.has_disk_pressure);
         }
         self.is_unreached = probes.unreached.contains(self.name);
         // A port that answers on no machine is probably closed to this computer.
@@ -237,6 +311,11 @@ impl<'a> Machine<'a> {
             .iter()
             .filter(|((name, service), _)| name == self.name && is_open(*service));
         self.ports = own.map(|((_, service), port)| (*service, *port)).collect();
+        self.is_kubelet_down = match self.port(Service::Kubelet) {
+            None => self.is_kubelet_down && !probes.operator.is_stopped(),
+            Some(_) => self.fails(Service::Kubelet),
+        };
+        self.awaits_agent &= self.port(Service::Agent) != Some(Port::Answers);
         // The operator has missed a busy agent once, or has yet to see that it is back.
         let last_seen = self
             .agent
@@ -247,6 +326,25 @@ impl<'a> Machine<'a> {
             self.agent = None;
         }
         self
+    }
+
+    pub(super) fn is_in(&self, pool: &NodePool) -> bool {
+        self.pool
+            .is_some_and(|own| own.metadata.name == pool.metadata.name)
+    }
+
+    pub(super) fn lacks_only_network(&self) -> bool {
+        let is_at_rest = matches!(self.state, State::Joining | State::Broken(_));
+        is_at_rest && !self.awaits_agent && self.fault() == Some(Cause::NodeNotReady)
+    }
+
+    fn is_learner(&self) -> bool {
+        self.member.is_some_and(|member| {
+            matches!(
+                member.role,
+                Some(MemberRole::Learner | MemberRole::Unstarted)
+            )
+        })
     }
 
     pub(super) fn port(&self, service: Service) -> Option<Port> {
@@ -291,10 +389,14 @@ impl<'a> Machine<'a> {
                 Some(MemberFault::DiskFull) => Cause::DiskFull,
                 Some(MemberFault::DamagedAgain) => Cause::MemberDamagedAgain,
                 Some(MemberFault::Damaged) => Cause::MemberDamaged,
-                _ if self.node.is_some_and(|it| it.has_disk_pressure) => Cause::DiskFull,
-                _ if self.fails(Service::Kubelet) => Cause::KubeletDown,
+                _ if self.has_disk_pressure => Cause::DiskFull,
+                _ if self.is_kubelet_down => Cause::KubeletDown,
                 // Only the agent can tell why a member is down, and replace it.
-                _ if self.fails(Service::Agent) => Cause::AgentDown,
+                _ if self.fails(Service::Agent)
+                    || (sick.is_some() && self.agent_answers() == Some(false)) =>
+                {
+                    Cause::AgentDown
+                }
                 _ if sick.is_some_and(|it| it.id.is_none()) || self.fails(Service::Etcd) => {
                     Cause::MemberDown
                 }

@@ -1,8 +1,8 @@
-//! The one diagnosis: facts go in, and findings come out. Consequences fold into their cause.
+//! The rules: facts go in, and findings come out. Consequences fold into their cause.
 //!
-//! `machine` gives each machine a state, and `faults` explains the broken ones. `cluster` has what stops everything, `changes`
-//! what is planned, `addons` what is optional, and `upkeep` the rest. `outage` takes over when no object can be read.
-//! `shell` writes the commands.
+//! `machine` gives each machine a state, and `faults` explains the broken ones. `cluster` has what stops everything, `object` what
+//! any kind may wait for, `changes` what is planned, `addons` what is optional, and `upkeep` the rest. `outage` takes over when no
+//! object can be read. `ready` says when `seedbed up` may end, and `shell` writes the commands.
 
 mod addons;
 mod changes;
@@ -11,42 +11,153 @@ mod facts;
 mod faults;
 mod finding;
 mod machine;
+mod object;
 mod outage;
+mod ready;
 mod shell;
 #[cfg(test)]
 mod tests;
 mod upkeep;
 
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::ResourceExt;
 use seedbed_core::builtin;
 use seedbed_core::conditions::{ETCD_HEALTHY, Reason, STALLED, true_reason};
+use seedbed_core::crd::{EtcdCluster, NodePool};
+use seedbed_core::objects::ledger::is_restored;
 
 pub use self::changes::{pool_step, rollout_step};
 pub use self::facts::Facts;
-pub use self::faults::{of_probes, to_set_up};
+pub(crate) use self::faults::due_for_set_up;
+pub use self::faults::of_probes;
 pub use self::finding::{Cause, Finding, capitalized};
 pub use self::machine::{Machine, State};
+pub(crate) use self::object::{Object, stall_in_words};
 pub use self::outage::{of_api_servers, of_outage, of_restore};
+pub use self::ready::Obstacle;
 pub use self::shell::{Flags, Shell, is_script};
 pub use self::upkeep::unprotected;
 use super::{Phase, find};
+use crate::etcd_cluster::restore_step;
+use crate::probes::Probes;
 
-pub struct Diagnosis<'a> {
-    /// The worst comes first.
-    pub findings: Vec<Finding>,
-    pub machines: Vec<Machine<'a>>,
+/// The findings of a control plane with its etcd and its pools, and the state of each machine.
+pub(crate) fn of_control_plane<'a>(facts: &Facts<'a>) -> (Vec<Finding>, Vec<Machine<'a>>) {
+    let machines = machine::all(facts);
+    (findings(facts, &machines), machines)
 }
 
-pub fn diagnose<'a>(facts: &Facts<'a>) -> Diagnosis<'a> {
-    let machines = machine::all(facts);
-    let mut findings = findings(facts, &machines);
-    findings.sort_by_key(|finding| finding.cause);
-    Diagnosis { findings, machines }
+/// Without the `facts` of its control plane, nothing is said of single workers.
+pub(crate) fn of_node_pool(pool: &Object<'_, NodePool>, facts: Option<&Facts<'_>>) -> Vec<Finding> {
+    let mut found = Vec::from_iter(pool.obstacle());
+    // While it waits for an API server, its rows are old.
+    let facts = facts.filter(|_| !pool.is_left_alone() && pool.progress != Phase::Preparing);
+    if let Some(facts) = facts {
+        let workers = Vec::from_iter(machine::workers(facts, pool.object));
+        let mut of_workers = faults::of_machines(facts, &workers);
+        of_workers.retain(|finding| match &finding.machine {
+            Some(name) => workers.iter().any(|worker| worker.name == name),
+            None => finding.cause != Cause::AddonUnready,
+        });
+        of_workers
+            .iter_mut()
+            .for_each(|finding| finding.is_concern = false);
+        found.extend(of_workers.into_iter().chain(changes::of_joining(&workers)));
+        if pool.progress != Phase::Ready {
+            add_endpoint(
+                &mut found,
+                cluster::of_endpoint(facts, &machine::all(facts)),
+            );
+        }
+    }
+    found.extend(pool_step(pool.object).map(|step| Finding::new(Cause::RollingOut, step)));
+    if found.is_empty() {
+        found.extend(pool.unexplained());
+    }
+    found
+}
+
+pub(crate) fn of_etcd_cluster(etcd: &Object<'_, EtcdCluster>) -> Vec<Finding> {
+    let (cluster, shell) = (etcd.object, etcd.shell);
+    let members = cluster
+        .status
+        .as_ref()
+        .map_or(&[][..], |status| &status.members);
+    let outage = find(etcd.conditions, ETCD_HEALTHY)
+        .and_then(|health| cluster::of_etcd(health, members, false, shell));
+    if etcd.is_left_alone() {
+        return Vec::from_iter(etcd.obstacle());
+    } else if let Some(finding) = outage.or_else(|| of_restore_step(etcd.conditions, shell)) {
+        return vec![finding];
+    }
+    let machines = machine::of_members(cluster, etcd.progress);
+    let due = machines
+        .iter()
+        .filter(|machine| machine.state == State::Unprovisioned);
+    let config = cluster.spec.machine_config.as_ref();
+    let mut found = Vec::from_iter(etcd.obstacle());
+    for machine in &machines {
+        if let State::Broken(cause) = machine.state {
+            found.push(faults::of_fault(shell, machine, cause));
+        }
+    }
+    found.extend(faults::unprovisioned(
+        due,
+        &cluster.name_any(),
+        config,
+        is_restored(Some(cluster)),
+        shell,
+    ));
+    found.extend(changes::of_window(cluster, shell).or_else(|| changes::of_joining(&machines)));
+    if found.is_empty() {
+        let changing =
+            changes::of_membership(etcd.conditions).filter(|_| etcd.progress == Phase::Degraded);
+        found.extend(changing.or_else(|| etcd.unexplained()));
+    }
+    found.extend(upkeep::of_quota(members, shell));
+    found.extend(upkeep::of_backups(etcd.conditions, shell));
+    found
+}
+
+/// While no operator runs, that is all there is to say of an object that commands cannot look at themselves.
+pub(crate) fn unless_stale<K>(
+    findings: Vec<Finding>,
+    object: &Object<'_, K>,
+    probes: &Probes,
+    now: Timestamp,
+) -> Vec<Finding> {
+    let stopped = cluster::of_operator(probes, object.progress, object.shell, now)
+        .filter(|_| probes.operator.is_stopped());
+    stopped.map_or(findings, |stopped| vec![stopped])
+}
+
+fn of_restore_step(etcd: &[Condition], shell: &Shell<'_>) -> Option<Finding> {
+    Some(
+        Finding::new(Cause::Working, restore_step(etcd)?)
+            .advise("to follow the restore", shell.restore()),
+    )
+}
+
+/// Kubelets, kube-proxy and the network plugin use the endpoint, so a dead one explains their faults.
+fn add_endpoint(found: &mut Vec<Finding>, endpoint: Option<Finding>) {
+    if endpoint
+        .as_ref()
+        .is_some_and(|finding| finding.cause == Cause::EndpointDown)
+    {
+        let follow = [
+            Cause::NodeNotReady,
+            Cause::PodFailing,
+            Cause::AddonUnready,
+            Cause::PortBlocked,
+        ];
+        found.retain(|finding| !follow.contains(&finding.cause));
+    }
+    found.extend(endpoint);
 }
 
 fn findings(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Vec<Finding> {
     let view = facts.view;
-    let restore = find(view.etcd_conditions(), ETCD_HEALTHY)
-        .filter(|it| Reason::of(it) == Some(Reason::Restoring));
     // Without writes, no status and no Node is up to date.
     if let Some(finding) = cluster::of_writes(facts) {
         return vec![finding];
@@ -55,28 +166,16 @@ fn findings(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Vec<Finding> {
         Phase::Deleting | Phase::Paused | Phase::MachinesInUse
     ) {
         return Vec::from_iter(cluster::of_phase(facts));
-    } else if let Some(restore) = restore.filter(|_| !facts.probes.operator.is_stopped()) {
-        return vec![
-            Finding::new(Cause::Working, &restore.message)
-                .advise("to follow the restore", facts.shell.restore()),
-        ];
+    } else if let Some(restore) = of_restore_step(view.etcd_conditions(), &facts.shell)
+        .filter(|_| !facts.probes.operator.is_stopped())
+    {
+        return vec![restore];
     }
     let mut found = faults::of_machines(facts, machines);
-    let endpoint = cluster::of_endpoint(facts, machines);
-    let is_endpoint_down = endpoint
-        .as_ref()
-        .is_some_and(|it| it.cause == Cause::EndpointDown);
-    if is_endpoint_down {
-        // Kubelets, kube-proxy and the network plugin use it.
-        found.retain(|it| {
-            !matches!(
-                it.cause,
-                Cause::NodeNotReady | Cause::PodFailing | Cause::AddonUnready | Cause::PortBlocked
-            )
-        });
-    }
+    add_endpoint(&mut found, cluster::of_endpoint(facts, machines));
+    found.extend(cluster::of_checks(facts));
     let has = |causes: &[Cause]| found.iter().any(|it| causes.contains(&it.cause));
-    let has_failing_pods = is_endpoint_down || has(&[Cause::PodFailing, Cause::NoNetwork]);
+    let has_failing_pods = has(&[Cause::EndpointDown, Cause::PodFailing, Cause::NoNetwork]);
     let has_failing_addon = has(&[Cause::AddonUnready]);
     let is_held_by_machine = has(&[
         Cause::MachineDown,
@@ -90,7 +189,9 @@ fn findings(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Vec<Finding> {
         found.extend(changes::of_control_plane(
             facts,
             machines,
-            !found.is_empty(),
+            found
+                .iter()
+                .any(|finding| finding.cause != Cause::EndpointHostGone),
         ));
         found.extend(changes::of_rotation(facts));
         found.extend(
@@ -105,8 +206,12 @@ fn findings(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Vec<Finding> {
             found.extend(of_components(facts, machines, has_failing_addon));
         }
     }
-    found.extend(endpoint);
-    found.extend(cluster::of_operator(facts));
+    found.extend(cluster::of_operator(
+        facts.probes,
+        facts.phase,
+        &facts.shell,
+        view.now,
+    ));
     found
 }
 

@@ -57,18 +57,22 @@ pub fn is_script(config: Option<&MachineConfig>) -> bool {
 
 impl<'a> Shell<'a> {
     pub fn of(object: &ControlPlane, flags: &'a Flags) -> Self {
-        let is_own_seed = object
-            .status
-            .as_ref()
-            .is_some_and(|it| it.self_hosted == Some(true));
+        let (is_own_seed, spec) = (object.is_self_hosted(), &object.spec);
+        Self {
+            is_own_seed,
+            has_ssh: is_own_seed && spec.has_agent() && is_script(spec.machine_config.as_ref()),
+            ..Self::in_seed(object, flags)
+        }
+    }
+
+    /// For an object of any kind in a separate seed.
+    pub(crate) fn in_seed(object: &impl ResourceExt, flags: &'a Flags) -> Self {
         Self {
             flags,
             name: object.name_any(),
             namespace: object.namespace().unwrap_or_default(),
-            is_own_seed,
-            has_ssh: is_own_seed
-                && object.spec.has_agent()
-                && is_script(object.spec.machine_config.as_ref()),
+            is_own_seed: false,
+            has_ssh: false,
         }
     }
 

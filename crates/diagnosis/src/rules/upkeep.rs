@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use jiff::SignedDuration;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
-use seedbed_core::conditions::{CERTIFICATES_VALID, READY, Reason, warns_of_ca};
-use seedbed_core::crd::{ComponentStatus, ControlPlane, NodePool};
+use seedbed_core::conditions::{BACKED_UP, CERTIFICATES_VALID, READY, Reason, warns_of_ca};
+use seedbed_core::crd::{ComponentStatus, ControlPlane, MemberStatus, NodePool};
 use seedbed_core::domain::parse_go_duration;
 use seedbed_core::domain::size_in_words;
 use seedbed_core::machine::keys;
@@ -16,7 +17,7 @@ use super::facts::Facts;
 use super::finding::{Cause, Finding};
 use super::machine::{Machine, State};
 use super::shell::Shell;
-use crate::view::Backups;
+use crate::view::{Backups, backup_problem};
 use crate::{Phase, find};
 
 /// Certificates with a shorter validity are renewed when a third of it is left. That is hardly more than the last month, in which
@@ -30,11 +31,8 @@ const PODS_STARTING: SignedDuration = SignedDuration::from_mins(1);
 
 pub(super) fn all(facts: &Facts<'_>) -> Vec<Finding> {
     let (view, shell) = (facts.view, &facts.shell);
-    let backups = Backups::of(view).and_then(|backups| {
-        let finding = Finding::new(Cause::BackupFailing, "backups are not being taken")
-            .because([backups.problem()?]);
-        Some(finding.advise("solve that, and take a backup", shell.seedbed("backup now")))
-    });
+    let backed_up = Backups::of(view).and_then(|backups| backups.condition);
+    let backups = of_backups(backed_up.as_slice(), shell);
     let endpoint = view
         .status()
         .and_then(|it| it.endpoint_change.as_ref())
@@ -51,7 +49,7 @@ pub(super) fn all(facts: &Facts<'_>) -> Vec<Finding> {
         .iter()
         .map(|pool| unprotected(&view.control_plane, pool, shell));
     [
-        of_quota(facts),
+        of_quota(view.members(), shell),
         backups,
         endpoint,
         of_certificates(facts),
@@ -65,12 +63,14 @@ pub(super) fn all(facts: &Facts<'_>) -> Vec<Finding> {
     .collect()
 }
 
-fn of_quota(facts: &Facts<'_>) -> Option<Finding> {
-    let fullest = facts
-        .view
-        .members()
-        .iter()
-        .max_by_key(|it| it.quota_used_percent)?;
+pub(super) fn of_backups(conditions: &[Condition], shell: &Shell<'_>) -> Option<Finding> {
+    let finding = Finding::new(Cause::BackupFailing, "backups are not being taken")
+        .because([backup_problem(find(conditions, BACKED_UP)?)?]);
+    Some(finding.advise("solve that, and take a backup", shell.seedbed("backup now")))
+}
+
+pub(super) fn of_quota(members: &[MemberStatus], shell: &Shell<'_>) -> Option<Finding> {
+    let fullest = members.iter().max_by_key(|it| it.quota_used_percent)?;
     let percent = fullest.quota_used_percent?;
     let size = fullest.db_size_bytes.map(|bytes| {
         let (size, name) = (size_in_words(bytes.unsigned_abs()), fullest.display_name());
@@ -82,7 +82,7 @@ fn of_quota(facts: &Facts<'_>) -> Option<Finding> {
     );
     Some(finding.because(size).advise(
         "delete objects, or raise quota-backend-bytes in etcd's extraArgs and apply that",
-        facts.shell.up(),
+        shell.up(),
     ))
 }
 

@@ -20,6 +20,17 @@ pub fn is_whole(observed: &Observed, plan: &Plan) -> bool {
         && write_fault(observed).is_none()
 }
 
+/// A voter is healthy only after a linearizable read, for which its leader has asked a majority. That says nothing while the members
+/// that answer may be another cluster.
+pub fn has_quorum(plan: &Plan) -> bool {
+    let enough = if trouble(plan).is_none() {
+        1
+    } else {
+        quorum(plan.voters)
+    };
+    plan.voters > 0 && plan.healthy >= enough
+}
+
 /// Why etcd refuses writes although its members answer as healthy ones, and what to do about it. The alarm about a corrupt
 /// member remains after the member was removed.
 fn write_fault(observed: &Observed) -> Option<(Reason, &'static str)> {
@@ -112,14 +123,19 @@ fn progress_reason(observed: &Observed, plan: &Plan) -> Reason {
         .any(|slot| slot.generation == 0 && !slot.started);
     let membership = plan.members.membership();
     let changing = membership.is_some_and(Membership::is_changing);
+    let answers = observed.views.answers().count();
     if started == 0 {
         Reason::AwaitingMachines
     } else if founding {
         Reason::MachinesStarting
-    } else if plan.healthy < quorum(plan.voters) {
+    } else if answers == 0 && !observed.machines.values().any(|answers| *answers) {
+        Reason::StateUnknown
+    } else if !has_quorum(plan) {
         Reason::QuorumLost
     } else if let Some((reason, _)) = write_fault(observed) {
         reason
+    } else if answers < quorum(plan.voters) {
+        Reason::UnreachableFromSeed
     } else if changing {
         Reason::MembershipChanging
     } else if plan.healthy == plan.voters && plan.unguarded().is_some() {

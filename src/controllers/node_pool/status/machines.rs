@@ -89,7 +89,11 @@ fn row(cluster: &str, name: &str, live: &Live, version: &str) -> WorkerStatus {
         running_revision: live.running.get(name).cloned(),
         token_expiry: expiry.map(rfc3339),
         joined: Some(node.is_some()),
+        node_deleted: live.without_node.contains(name).then_some(true),
         node_ready: Some(node.is_some_and(|view| view.ready)),
+        disk_pressure: node
+            .is_some_and(|view| view.has_disk_pressure())
+            .then_some(true),
         kubelet_version: node.map(|view| view.kubelet_version.clone()),
         message,
         ..WorkerStatus::default()
@@ -116,13 +120,18 @@ fn with_agent(
         return WorkerStatus {
             drift: before.drift.clone(),
             agent: before.agent.clone(),
+            kubelet_down: before.kubelet_down,
             ..row
         };
     }
     let before = before.and_then(|before| before.agent.as_ref());
+    let account = accounts.get(name).and_then(|answer| answer.as_ref().ok());
     WorkerStatus {
         drift: drift(name, accounts),
         agent: agent(name, accounts, before, now),
+        kubelet_down: account
+            .is_some_and(|account| account.is_kubelet_down())
+            .then_some(true),
         ..row
     }
 }

@@ -1,17 +1,17 @@
 //! The series that name an object. They follow the watch, so they say what `kubectl get` says, and go when the object goes.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::fmt::Write as _;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use seedbed_core::conditions::{QUORUM_HEALTHY, metric_labels};
-use seedbed_core::crd::{ControlPlane, EtcdCluster, NodePool, RolloutPhase};
+use seedbed_core::crd::{ControlPlane, EtcdCluster, FindingStatus, Health, NodePool, RolloutPhase};
 
 /// Name, labels besides `kind`, `namespace` and `name`, and meaning of each metric. The numbers are in the order of `Gauge`.
 #[doc(hidden)]
 #[rustfmt::skip]
-pub const OBJECT_METRICS: [(&str, &[&str], &str); 14] = [
+pub const OBJECT_METRICS: [(&str, &[&str], &str); 16] = [
     ("object_machines", &[], "Machines of a ControlPlane or NodePool, without spares"),
     ("object_ready_machines", &[], "Ready machines of a ControlPlane or NodePool"),
     ("object_cert_not_after_seconds", &[], "Unix time at which the first stored or served certificate expires"),
@@ -25,6 +25,8 @@ pub const OBJECT_METRICS: [(&str, &[&str], &str); 14] = [
     ("etcd_database_quota_bytes", &[], "Quota of that member"),
     ("object_version", &["version"], "1 for the version of Kubernetes that a ControlPlane runs"),
     ("object_rollout_phase", &["phase"], "1 for the phase of the rollout"),
+    ("object_health", &["health"], "1 for `status.health`"),
+    ("object_finding", &["reason", "severity", "machine"], "1 for each finding"),
     ("object_condition", &["type", "status", "reason"], "1 for each condition"),
 ];
 
@@ -48,6 +50,8 @@ pub enum Gauge {
 const GAUGES: usize = Gauge::DatabaseQuota as usize + 1;
 const VERSION: usize = GAUGES;
 const PHASE: usize = GAUGES + 1;
+const HEALTH: usize = GAUGES + 2;
+const FINDING: usize = GAUGES + 3;
 /// About the size of one object's series. Reserving it saves copying megabytes while the text grows.
 const BYTES_PER_OBJECT: usize = 2560;
 
@@ -58,6 +62,8 @@ pub struct Sample {
     gauges: [Option<i64>; GAUGES],
     version: Option<String>,
     phase: Option<String>,
+    health: Option<String>,
+    findings: BTreeSet<[String; 3]>,
     conditions: Vec<[&'static str; 3]>,
 }
 
@@ -79,6 +85,7 @@ impl Sample {
             return Self::default();
         };
         let mut sample = Self::of_conditions(&status.conditions)
+            .judged(status.health, &status.findings)
             .in_phase(status.rollout.as_ref().map(|rollout| rollout.phase))
             .with(Gauge::Machines, status.replicas)
             .with(Gauge::ReadyMachines, status.ready_replicas);
@@ -95,6 +102,7 @@ impl Sample {
             return Self::default();
         };
         let mut sample = Self::of_conditions(&status.conditions)
+            .judged(status.health, &status.findings)
             .with(Gauge::WantedVoters, Some(object.spec.size));
         // Stacked etcd has no rollout of its own.
         if let Some(rollout) = &status.rollout {
@@ -119,6 +127,7 @@ impl Sample {
             return Self::default();
         };
         Self::of_conditions(&status.conditions)
+            .judged(status.health, &status.findings)
             .in_phase(status.rollout.as_ref().map(|rollout| rollout.phase))
             .with(Gauge::Machines, status.replicas)
             .with(Gauge::ReadyMachines, status.ready_replicas)
@@ -126,6 +135,27 @@ impl Sample {
 
     fn with(mut self, gauge: Gauge, value: Option<i32>) -> Self {
         self.gauges[gauge as usize] = value.map(i64::from);
+        self
+    }
+
+    fn judged(mut self, health: Option<Health>, findings: &[FindingStatus]) -> Self {
+        // Whoever may write the status could otherwise end a label, and add series of other namespaces.
+        let label = |text: &str| {
+            text.replace(
+                |c: char| !c.is_ascii_alphanumeric() && !"-.".contains(c),
+                "_",
+            )
+        };
+        let labels = |finding: &FindingStatus| {
+            let machine = finding.machine.as_deref().unwrap_or_default();
+            [
+                label(&finding.reason),
+                format!("{:?}", finding.severity),
+                label(machine),
+            ]
+        };
+        self.health = health.map(|health| format!("{health:?}"));
+        self.findings = findings.iter().map(labels).collect();
         self
     }
 
@@ -165,6 +195,11 @@ impl Object {
             }
             VERSION => sample.version.iter().for_each(|text| series(&[text], 1)),
             PHASE => sample.phase.iter().for_each(|text| series(&[text], 1)),
+            HEALTH => sample.health.iter().for_each(|text| series(&[text], 1)),
+            FINDING => sample
+                .findings
+                .iter()
+                .for_each(|all| series(&all.each_ref().map(String::as_str), 1)),
             _ => sample.conditions.iter().for_each(|all| series(all, 1)),
         }
     }

@@ -23,7 +23,7 @@ pub(super) fn page(frame: &Frame, one: &Overview<'_>) -> Markup {
     let content = html! {
         nav { a #back href="/" { "← Fleet" } }
         section.hero {
-            h1 { (badge(one.health)) span { span.muted { (one.title.namespace) "/" } (one.title.name) } }
+            h1 { (badge(one.report.health)) span { span.muted { (one.title.namespace) "/" } (one.title.name) } }
             p.figures { span { (one.versions()) } @if let Some(endpoint) = one.endpoint { span { (endpoint) } } }
         }
         (summary(one))
@@ -45,7 +45,7 @@ fn summary(one: &Overview<'_>) -> Markup {
     let (report, mut boot) = (&one.report, String::new());
     boot_commands(&one.cluster.view, &report.to_boot, &mut boot);
     html! {
-        section.card.(class(one.health)) #summary {
+        section.card.(class(one.report.health)) #summary {
             p.state { (capitalized(&one.state())) }
             @for finding in &report.findings {
                 div.finding {
@@ -272,8 +272,8 @@ fn workers(one: &Overview<'_>) -> Markup {
     let pool = |pool: &Pool| {
         html! {
             div.pool {
-                p.spread { b { (badge(pool.health)) (pool.name) } span { (pool.ready_workers) "/" (pool.workers) " ready" } }
-                p.muted { (capitalized(&pool.summary.is)) }
+                p.spread { b { (badge(pool.verdict.health)) (pool.name) } span { (pool.ready_workers) "/" (pool.workers) " ready" } }
+                p.muted { (capitalized(&pool.verdict.summary.is)) }
                 @if let Some(found) = &pool.rollout { (rollout(found)) }
             }
         }

@@ -14,7 +14,8 @@ const EXCERPT: usize = 200;
 
 pub(super) fn page(frame: &Frame, fleet: &Fleet) -> Markup {
     let all = fleet.overviews();
-    let (urgent, others) = all.split_at(all.partition_point(|one| one.health.needs_a_person()));
+    let (urgent, others) =
+        all.split_at(all.partition_point(|one| one.report.health.needs_a_person()));
     let needy = urgent.len() + fleet.unreadable.len();
     let total = all.len() + fleet.unreadable.len();
     let headline = match (needy, total) {
@@ -34,7 +35,7 @@ pub(super) fn page(frame: &Frame, fleet: &Fleet) -> Markup {
             // The links below lead to the same pages.
             div.bed.dense[all.len() > 60] aria-hidden="true" {
                 @for one in &all {
-                    a.(class(one.health)) href=(address(&one.title)) tabindex="-1" title=(one.cluster.view.name()) {}
+                    a.(class(one.report.health)) href=(address(&one.title)) tabindex="-1" title=(one.cluster.view.name()) {}
                 }
             }
         }
@@ -61,7 +62,7 @@ fn counts(all: &[Overview<'_>]) -> Markup {
     html! {
         ul.counts {
             @for (tone, words) in kinds {
-                @let count = all.iter().filter(|one| one.health == tone).count();
+                @let count = all.iter().filter(|one| one.report.health == tone).count();
                 @if count > 0 { li { (badge(tone)) b { (count) } " " (words) } }
             }
         }
@@ -77,8 +78,8 @@ fn link(one: &Overview<'_>) -> Markup {
 
 fn card(one: &Overview<'_>) -> Markup {
     html! {
-        article.card.(class(one.health)) {
-            h2 { (badge(one.health)) (link(one)) }
+        article.card.(class(one.report.health)) {
+            h2 { (badge(one.report.health)) (link(one)) }
             p.state { (capitalized(&untrusted(&one.state(), EXCERPT))) }
             @for finding in one.report.findings.iter().take(2) {
                 p { (capitalized(&untrusted(&finding.message, EXCERPT))) }
@@ -111,7 +112,7 @@ fn table(rows: &[Overview<'_>]) -> Markup {
                 tbody {
                     @for one in rows {
                         tr {
-                            th scope="row" { (badge(one.health)) (link(one)) }
+                            th scope="row" { (badge(one.report.health)) (link(one)) }
                             td {
                                 (capitalized(&untrusted(&one.state(), EXCERPT)))
                                 @if let Some(rollout) = &one.rollout { (bar(rollout.progress)) }

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use kube::ResourceExt;
 use seedbed_core::crd::{ChangingWorker, NOT_OBSERVED, NodePool, PlannedWorker, WorkerStatus};
 use seedbed_core::rollout::workers::progress;
-use seedbed_diagnosis::node_pool::summary;
+use seedbed_diagnosis::node_pool::state;
 
 use super::section;
 
@@ -21,7 +21,7 @@ pub fn text(pool: &NodePool) -> String {
     else {
         return format!("NodePool {name}: not reconciled yet\n");
     };
-    let health = summary(pool, status).is;
+    let health = state(pool);
     let mut text = format!("NodePool {name}: {health}\n");
     text += &section("Workers", status.machines.iter().map(worker));
     let found = status.rollout.as_ref();

@@ -6,7 +6,7 @@ use seedbed_core::crd::{ComponentStatus, NodePool};
 use seedbed_diagnosis::control_plane::Report;
 use seedbed_diagnosis::probes::Operator;
 use seedbed_diagnosis::view::Backups;
-use seedbed_diagnosis::{Outcome, Phase, Summary, node_pool, span};
+use seedbed_diagnosis::{Facts, Verdict, node_pool, span};
 use serde::Serialize;
 
 use crate::cli::output::{Title, Tone};
@@ -23,7 +23,7 @@ impl Fleet {
     pub(in crate::cli) fn overviews(&self) -> Vec<Overview<'_>> {
         let mut all: Vec<_> = self.clusters.iter().map(Observed::overview).collect();
         // What does not serve comes before what waits for an approval.
-        all.sort_by_key(|one| (one.health, one.report.is_available));
+        all.sort_by_key(|one| (one.report.health, one.report.is_available));
         all
     }
 }
@@ -33,8 +33,6 @@ impl Fleet {
 pub struct Overview<'a> {
     #[serde(flatten)]
     pub title: Title,
-    /// Unlike the exit code, it also counts backups, workers, and advice for a cluster that is ready.
-    pub health: Tone,
     pub exit_code: u8,
     #[serde(flatten)]
     pub report: Report<'a>,
@@ -57,26 +55,19 @@ pub struct Overview<'a> {
 #[serde(rename_all = "camelCase")]
 pub struct Pool {
     pub name: String,
-    pub health: Tone,
-    pub summary: Summary,
+    #[serde(flatten)]
+    pub verdict: Verdict,
     pub ready_workers: i32,
     pub workers: i32,
     pub rollout: Option<Rollout>,
 }
 
 impl Pool {
-    fn of(pool: &NodePool) -> Self {
+    fn of(pool: &NodePool, facts: &Facts<'_>) -> Self {
         let status = pool.status.clone().unwrap_or_default();
-        let summary = node_pool::summary(pool, &status);
-        let needs_action = node_pool::outcome(pool) == Outcome::ActionNeeded;
         Self {
             name: pool.name_any(),
-            health: match needs_action {
-                true => Tone::Critical,
-                false if summary.phase == Phase::Degraded => Tone::Warning,
-                false => Tone::of_exit_code(summary.exit_code()),
-            },
-            summary,
+            verdict: node_pool::verdict(pool, Some(facts)),
             ready_workers: status.ready_replicas.unwrap_or(0),
             workers: status.replicas.or(status.joined_replicas).unwrap_or(0),
             rollout: plan::View::from(pool).rollout(),
@@ -87,12 +78,12 @@ impl Pool {
 impl Observed {
     pub(in crate::cli) fn overview(&self) -> Overview<'_> {
         let (object, status) = (&self.view.control_plane, self.view.status());
-        let report = Report::of(&self.facts());
+        let facts = self.facts();
+        let report = Report::of(&facts);
         let expiry =
             status.and_then(|status| status.certificates.as_ref()?.earliest_expiry.as_ref());
         Overview {
             title: Title::of(object),
-            health: report.health(),
             exit_code: report.summary.exit_code(),
             report,
             operator: &self.probes.operator,
@@ -108,7 +99,7 @@ impl Observed {
                 .pools
                 .as_ref()
                 .ok()
-                .map(|pools| pools.iter().map(Pool::of).collect()),
+                .map(|pools| pools.iter().map(|pool| Pool::of(pool, &facts)).collect()),
             cluster: self,
         }
     }
@@ -156,7 +147,7 @@ impl Overview<'_> {
     /// "ready" alone would not explain why it is on top.
     pub fn state(&self) -> String {
         let state = &self.report.summary.is;
-        match self.exit_code == 0 && self.health.needs_a_person() {
+        match self.exit_code == 0 && self.report.health.needs_a_person() {
             true => format!("{state}, needs attention"),
             false => state.clone(),
         }

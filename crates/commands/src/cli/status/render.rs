@@ -51,17 +51,12 @@ impl Item {
 pub fn headline(view: &View) -> String {
     line(
         view,
-        &Report::of(&Facts::new(
-            view,
-            &[],
-            &Probes::default(),
-            &Flags::default(),
-        )),
+        &Report::of(&Facts::new(view, [], &Probes::default(), &Flags::default())),
     )
 }
 
 fn verdict(view: &View, report: &Report<'_>) -> String {
-    let state = match (report.summary.phase, report.health()) {
+    let state = match (report.summary.phase, report.health) {
         (Phase::Ready, Tone::Healthy) => "healthy",
         (Phase::Ready | Phase::Changing, Tone::Progressing) if view.rotation().is_some() => {
             "renewing its keys"
@@ -119,14 +114,14 @@ impl Overview<'_> {
 /// The whole text: the verdict, the findings, and a tree.
 pub fn render(view: &View) -> String {
     let (probes, flags) = Default::default();
-    let facts = Facts::new(view, &[], &probes, &flags);
+    let facts = Facts::new(view, [], &probes, &flags);
     text(&facts, &Report::of(&facts), Vec::new()).written(false)
 }
 
 /// `others` are the parts of the cluster beside its control plane.
 fn text(facts: &Facts<'_>, report: &Report<'_>, others: Vec<Item>) -> Text {
     let (view, mut text) = (facts.view, Text::default());
-    text.push_headed(report.health(), &(verdict(view, report) + "\n\n"));
+    text.push_headed(report.health, &(verdict(view, report) + "\n\n"));
     for finding in report.findings.iter().take(SHOWN) {
         text.push_headed(finding.severity, &format!("{finding}\n"));
     }
@@ -134,6 +129,9 @@ fn text(facts: &Facts<'_>, report: &Report<'_>, others: Vec<Item>) -> Text {
         text.push(&format!(
             "… and {more} more; -o yaml lists all findings.\n\n"
         ));
+    }
+    for check in &report.unknown {
+        text.push(&format!("? Unknown: {}.\n\n", check.message));
     }
     if facts.probes.operator.is_stopped() || facts.probes.refusal.is_some() {
         text.push("The operator's last report, which may be out of date:\n");

@@ -53,10 +53,12 @@ pub(super) fn table(overviews: &[Overview<'_>]) -> Text {
             state += &format!(" ({}/{})", rollout.progress.updated, rollout.progress.total);
         }
         text.push(&padded(row));
-        text.push_toned(one.health, &state);
+        text.push_toned(one.report.health, &state);
         text.push("\n");
     }
-    let mut urgent = overviews.iter().filter(|one| one.health.needs_a_person());
+    let mut urgent = overviews
+        .iter()
+        .filter(|one| one.report.health.needs_a_person());
     if let Some(first) = urgent.next() {
         let (name, namespace) = (&first.title.name, &first.title.namespace);
         let (count, all) = (1 + urgent.count(), overviews.len());

@@ -1,19 +1,16 @@
 //! Whether the operator that has written a status still runs, and could write. A settled status is never written again, so its
 //! Lease has to tell.
 
-use std::time::Duration;
-
-use http_body_util::BodyExt;
 use jiff::SignedDuration;
 use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::core::v1::Namespace;
 use kube::api::{Patch, PatchParams, PostParams};
-use kube::client::Body;
 use kube::{Api, Client};
+use seedbed_clients::workload::checks::{Renewal, WRITE_DEADLINE, explain_refusal, renewal};
 use seedbed_core::crd::ControlPlane;
-use seedbed_core::domain::{NodeName, untrusted};
-use seedbed_core::json_text;
+use seedbed_core::domain::NodeName;
 use seedbed_diagnosis::probes::{Operator, Refusal};
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::time::timeout;
 
 /// Where `seedbed up` installs the operator, and under which name.
@@ -21,8 +18,6 @@ pub(crate) const NAMESPACE: &str = "seedbed-system";
 pub(crate) const RELEASE: &str = "seedbed";
 /// How long another replica may take to follow, once the Lease has ended.
 const HANDOVER: SignedDuration = SignedDuration::from_secs(15);
-/// Longer than an API server waits for a webhook by default.
-const WRITE: Duration = Duration::from_secs(15);
 
 /// The Lease of an object's operator, as `namespace/name`. Earlier releases name none.
 pub(crate) fn lease_of(object: &ControlPlane) -> Option<String> {
@@ -46,38 +41,18 @@ pub(crate) async fn read(client: &Client, lease: Option<&str>) -> Operator {
 
 async fn try_read(client: &Client, lease: Option<&str>) -> Option<Operator> {
     let (namespace, name) = split(lease)?;
-    let path = format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases/{name}");
-    let (head, body) = client
-        .send(http::Request::get(path).body(Body::empty()).ok()?)
-        .await
-        .ok()?
-        .into_parts();
     let stopped = |last_seen| Operator::Stopped {
         namespace: namespace.to_owned(),
         last_seen,
     };
-    if head.status == http::StatusCode::NOT_FOUND {
+    let Some(Renewal { at, age, term }) = renewal(client, namespace, name).await.ok()? else {
         return Some(stopped(None));
-    }
-    let body = http_body_util::Limited::new(body, 1 << 20)
-        .collect()
-        .await
-        .ok()?
-        .to_bytes();
-    let spec = json_text::from_slice::<Lease>(&body).ok()?.spec?;
-    // The API server's clock is closer to the operator's than a laptop's is.
-    let now = jiff::fmt::rfc2822::parse(head.headers.get(http::header::DATE)?.to_str().ok()?)
-        .ok()?
-        .timestamp();
-    let (renewed, term) = (
-        spec.renew_time?.0,
-        SignedDuration::from_secs(spec.lease_duration_seconds?.into()),
-    );
-    Some(if now.duration_since(renewed) > term + HANDOVER {
-        stopped(Some(renewed))
+    };
+    Some(if age > term + HANDOVER {
+        stopped(Some(at))
     } else {
         Operator::Running {
-            is_late: now.duration_since(renewed) > term / 2,
+            is_late: age > term / 2,
         }
     })
 }
@@ -99,53 +74,21 @@ pub(super) async fn refusal(client: &Client, lease: Option<&str>) -> Option<(Ref
         stored.metadata.resource_version = None;
         api.create(&PostParams::default(), &stored).await
     };
-    let Ok(Err(kube::Error::Api(status))) = timeout(WRITE, trial).await else {
+    let Ok(Err(kube::Error::Api(status))) = timeout(WRITE_DEADLINE, trial).await else {
         return None;
     };
-    let mut refusal = classify(&status.message)?;
-    if let Refusal::Webhook {
-        name,
-        configuration,
-    } = &mut refusal
-    {
-        *configuration = configuration_of(client, name).await;
-    }
-    Some((refusal, untrusted(&status.message, 600)))
+    explain_refusal(client, &status.message).await
 }
 
-/// The API server has no reasons for these, only its messages and those of etcd.
-pub(crate) fn classify(message: &str) -> Option<Refusal> {
-    Some(match message.split_once("failed calling webhook \"") {
-        Some((_, rest)) => Refusal::Webhook {
-            name: rest.split('"').next()?.to_owned(),
-            configuration: None,
-        },
-        None if message.contains("denied the request") || message.contains("denied request") => {
-            Refusal::Denied
-        }
-        None if message.contains("database space exceeded") => Refusal::Full,
-        None if message.contains("etcdserver: corrupt cluster") => Refusal::Corrupt,
-        None => return None,
-    })
-}
-
-async fn configuration_of(client: &Client, webhook: &str) -> Option<String> {
-    for kind in [
-        "validatingwebhookconfiguration",
-        "mutatingwebhookconfiguration",
-    ] {
-        let request = http::Request::get(format!("/apis/admissionregistration.k8s.io/v1/{kind}s"))
-            .body(Vec::new())
-            .ok()?;
-        let list: Value = client.request(request).await.ok()?;
-        for item in list["items"].as_array()? {
-            if item["webhooks"]
-                .as_array()
-                .is_some_and(|all| all.iter().any(|it| it["name"] == webhook))
-            {
-                return Some(format!("{kind}/{}", item["metadata"]["name"].as_str()?));
-            }
-        }
-    }
-    None
+/// Whether etcd refuses writes for lack of space. It looks at its alarms before it finds that this namespace exists.
+pub(crate) async fn is_full(client: &Client) -> bool {
+    let mut existing = Namespace::default();
+    existing.metadata.name = Some("kube-system".to_owned());
+    let api = Api::<Namespace>::all(client.clone());
+    let created = timeout(
+        WRITE_DEADLINE,
+        api.create(&PostParams::default(), &existing),
+    )
+    .await;
+    matches!(created, Ok(Err(kube::Error::Api(status))) if matches!(Refusal::from_message(&status.message), Some(Refusal::Full)))
 }

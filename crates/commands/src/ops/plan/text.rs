@@ -186,9 +186,13 @@ impl From<&EtcdCluster> for View {
 /// 0: up to date; 1: in progress, or waiting for a window, an approval or a boot; 2: held, or a
 /// machine has not taken its change.
 pub fn exit_code(view: &View) -> u8 {
+    outcome(view).exit_code()
+}
+
+pub fn outcome(view: &View) -> Outcome {
     let status = view.status.as_ref();
     let is_up_to_date = status.is_some_and(|status| status.is_up_to_date);
-    Outcome::of_plan(status.and_then(|status| status.phase), is_up_to_date).exit_code()
+    Outcome::of_plan(status.and_then(|status| status.phase), is_up_to_date)
 }
 
 /// The whole text.

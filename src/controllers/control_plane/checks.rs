@@ -1,0 +1,351 @@
+//! Checks what a ready API server does not prove: the endpoint, the two controllers, and that admission lets writes pass.
+//!
+//! Only the diagnosis uses the results. The checks run beside the reconciles, so that no rollout or repair waits for them.
+
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use futures::FutureExt;
+use jiff::SignedDuration;
+use kube::Client;
+use seedbed_clients::agent::AgentClient;
+use seedbed_clients::kube_ext::call::CallError;
+use seedbed_clients::workload::checks::{dry_run, explain_refusal, renewal};
+use seedbed_clients::workload::{Readiness, readyz};
+use seedbed_core::conditions::{
+    CONTROLLERS_RUNNING, Conditions, ENDPOINT_REACHABLE, Reason, State, WRITES_ACCEPTED,
+};
+use seedbed_core::crd::{ControlPlaneStatus, FailingWebhook};
+use seedbed_core::domain::{HostPort, rfc3339};
+use seedbed_core::machine::MachinePod;
+use seedbed_core::machine::host::Reach;
+use seedbed_core::resolve::control_plane::endpoint::{Endpoints, for_people};
+use seedbed_core::workload::refusal::Refusal;
+use tokio::time::timeout;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::live::Live;
+use super::published::Published;
+
+/// The conditions, in the order of [`Round::outcomes`], each with the reason for its failure.
+const CHECKS: [(&str, Reason); 3] = [
+    (ENDPOINT_REACHABLE, Reason::EndpointDown),
+    (CONTROLLERS_RUNNING, Reason::ControllerDown),
+    (WRITES_ACCEPTED, Reason::WebhookDown),
+];
+/// Shortest time between two rounds that pass.
+const PERIOD: Duration = Duration::from_secs(25);
+/// The same while something fails.
+const RETRY: Duration = Duration::from_secs(5);
+/// How long a failure lasts before it counts. A virtual IP or a Lease moves to another machine in less.
+const CONFIRMATION: Duration = Duration::from_secs(20);
+/// How long a reconcile waits for a round. A later one gets the result of a slower round.
+const GLANCE: Duration = Duration::from_millis(300);
+/// A leader renews its Lease every two seconds.
+const RENEWED: SignedDuration = SignedDuration::from_secs(10);
+
+#[derive(Clone, Debug, PartialEq)]
+enum Outcome {
+    Passed,
+    Failed(String),
+    Unknown(String),
+}
+
+#[derive(Clone, Debug)]
+struct Round {
+    outcomes: [Outcome; 3],
+    webhook: Option<FailingWebhook>,
+}
+
+/// The rounds of one control plane.
+#[derive(Default)]
+pub struct Checks {
+    running: Mutex<Option<AbortOnDropHandle<Round>>>,
+    history: Mutex<Option<History>>,
+}
+
+/// The last round, on the monotonic clock.
+#[derive(Clone, Debug)]
+struct History {
+    round: Round,
+    ended: Duration,
+    /// Since when each check has failed in every round.
+    failing_since: [Option<Duration>; 3],
+}
+
+/// What a reconcile knows of the checks.
+#[derive(Debug, Default)]
+pub struct Checked {
+    /// `None`: the first round has yet to end.
+    history: Option<History>,
+    /// When to reconcile again at the latest.
+    pub requeue: Option<Duration>,
+}
+
+impl History {
+    fn after(before: Option<&Self>, round: Round, now: Duration) -> Self {
+        let failing_since = std::array::from_fn(|index| {
+            let has_failed = matches!(round.outcomes[index], Outcome::Failed(_));
+            has_failed.then(|| {
+                before
+                    .and_then(|before| before.failing_since[index])
+                    .unwrap_or(now)
+            })
+        });
+        Self {
+            round,
+            ended: now,
+            failing_since,
+        }
+    }
+
+    fn has_failure(&self) -> bool {
+        self.failing_since.iter().any(Option::is_some)
+    }
+}
+
+impl Checked {
+    /// Sets the conditions. While a failure is unconfirmed, its condition stays as it is.
+    pub fn report(&self, conditions: &mut Conditions) {
+        let Some(history) = &self.history else {
+            return;
+        };
+        for (index, (check, reason)) in CHECKS.into_iter().enumerate() {
+            match &history.round.outcomes[index] {
+                Outcome::Passed => conditions.set(check, true, Reason::AsDesired, ""),
+                Outcome::Unknown(why) => {
+                    conditions.set(check, State::Unknown, Reason::NotObserved, why)
+                }
+                // Its first evidence stays, or each new port number in a message would be a write.
+                Outcome::Failed(_) if conditions.state(check) == Some(State::False) => {}
+                Outcome::Failed(why)
+                    if history.failing_since[index]
+                        .is_some_and(|since| history.ended >= since + CONFIRMATION) =>
+                {
+                    conditions.set(check, false, reason, why);
+                }
+                Outcome::Failed(_) => {}
+            }
+        }
+    }
+
+    /// Sets `failingWebhook`, which goes with its condition.
+    pub fn report_webhook(&self, status: &mut ControlPlaneStatus) {
+        let found = self
+            .history
+            .as_ref()
+            .and_then(|history| history.round.webhook.clone());
+        let is_blocked = state_of(status, WRITES_ACCEPTED) == Some("False");
+        status.failing_webhook = found
+            .or(status.failing_webhook.take())
+            .filter(|_| is_blocked);
+    }
+}
+
+fn state_of<'a>(status: &'a ControlPlaneStatus, check: &str) -> Option<&'a str> {
+    Some(
+        &status
+            .conditions
+            .iter()
+            .find(|condition| condition.type_ == check)?
+            .status,
+    )
+}
+
+/// Starts a round if one is due, and takes its result if that is there.
+pub async fn look(published: &Published<'_>, live: &Live) -> Checked {
+    let (checks, clock) = (&published.context.memory.checks, &published.context.clock);
+    let mut running = checks
+        .running
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .take();
+    let mut history = checks
+        .history
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .take();
+    if !live.any_ready() {
+        let unknown = || Outcome::Unknown(String::new());
+        let round = Round {
+            outcomes: [unknown(), unknown(), unknown()],
+            webhook: None,
+        };
+        return Checked {
+            history: Some(History::after(None, round, clock.monotonic())),
+            requeue: None,
+        };
+    }
+    let is_due = history.as_ref().is_none_or(|last| {
+        clock.monotonic() >= last.ended + if last.has_failure() { RETRY } else { PERIOD }
+    });
+    if running.is_none() && is_due {
+        running = start(published, live);
+    }
+    if let Some(task) = &mut running
+        && let Ok(ended) = timeout(GLANCE, task).await
+    {
+        running = None;
+        history = ended
+            .ok()
+            .map(|round| History::after(history.as_ref(), round, clock.monotonic()));
+    }
+    let is_unsettled = running.is_some() || history.as_ref().is_some_and(History::has_failure);
+    *checks
+        .running
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner) = running;
+    checks
+        .history
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .clone_from(&history);
+    Checked {
+        history,
+        requeue: is_unsettled.then_some(RETRY),
+    }
+}
+
+fn start(published: &Published<'_>, live: &Live) -> Option<AbortOnDropHandle<Round>> {
+    let (control_plane, context) = (&published.resolved.control_plane, published.context);
+    let client = live.client(published).ok()?;
+    let endpoint = Endpoints::of(published.object).published;
+    let at = for_people(&endpoint);
+    let server = published.found.trust.server(&at, &control_plane.namespace);
+    let from_seed = context
+        .dialer()
+        .client(&server, context.leadership.fence())
+        .ok()?;
+    // Behind node-local forwarders, the endpoint is only for people, and machines need no route to it.
+    let witnesses = control_plane
+        .machines
+        .iter()
+        .filter(|machine| endpoint.node_local.is_none() && live.is_ready(&machine.name));
+    let agents = witnesses.filter_map(|machine| {
+        let at = HostPort {
+            host: machine.address.to_string(),
+            port: control_plane.agent.as_ref()?.port,
+        };
+        published
+            .found
+            .agents
+            .as_ref()?
+            .client_at(at, &control_plane.namespace, context)
+    });
+    let was_checked = published
+        .object
+        .status
+        .as_ref()
+        .and_then(|status| state_of(status, ENDPOINT_REACHABLE));
+    let endpoint = check_endpoint(
+        at,
+        from_seed,
+        agents.collect(),
+        was_checked.is_some_and(|state| state != "Unknown"),
+    );
+    let components = [
+        (
+            MachinePod::ControllerManager,
+            &control_plane.controller_manager,
+        ),
+        (MachinePod::Scheduler, &control_plane.scheduler),
+    ];
+    // With other settings, the usual Lease may be left over from earlier.
+    let leases = components.map(|(pod, component)| {
+        let is_other = |name: &str, value: &str| {
+            name.starts_with("leader-elect") && (name, value) != ("leader-elect", "true")
+        };
+        let mut arguments = component.extra_args.iter();
+        (
+            pod.name(),
+            !arguments.any(|argument| is_other(&argument.name, &argument.value)),
+        )
+    });
+    Some(AbortOnDropHandle::new(tokio::spawn(async move {
+        let (endpoint, controllers, (writes, webhook)) = futures::join!(
+            endpoint.boxed(),
+            check_leases(&client, leases).boxed(),
+            check_writes(&client).boxed()
+        );
+        Round {
+            outcomes: [endpoint, controllers, writes],
+            webhook,
+        }
+    })))
+}
+
+/// The seed may simply lack a route, so its word alone counts only if the endpoint `was_checked` before.
+async fn check_endpoint(
+    at: HostPort,
+    from_seed: Client,
+    agents: Vec<AgentClient>,
+    was_checked: bool,
+) -> Outcome {
+    if matches!(
+        readyz(&from_seed).await,
+        Readiness::Ready | Readiness::NotReady(_)
+    ) {
+        return Outcome::Passed;
+    }
+    let mut fault = None;
+    for agent in agents {
+        let report = agent.report_with(false, std::slice::from_ref(&at)).await;
+        match report.ok().and_then(|report| report.host?.reach) {
+            Some(Reach::Reached) => return Outcome::Passed,
+            reach => fault = fault.or(reach.and_then(Reach::fault)),
+        }
+    }
+    match fault {
+        Some(fault) => Outcome::Failed(format!(
+            "the seed does not reach {at}, and each server {fault} there"
+        )),
+        None if was_checked => Outcome::Failed(format!("the seed no longer reaches {at}")),
+        None => Outcome::Unknown(format!(
+            "the seed does not reach the endpoint {at}, and no agent can try it"
+        )),
+    }
+}
+
+/// Each component comes with whether it has the usual leader election.
+async fn check_leases(client: &Client, components: [(&str, bool); 2]) -> Outcome {
+    let mut outcome = Outcome::Passed;
+    for (name, is_usual) in components {
+        if !is_usual {
+            outcome = Outcome::Unknown(format!("{name} has its own settings for leader election"));
+            continue;
+        }
+        match renewal(client, "kube-system", name).await {
+            Ok(Some(last)) if last.age > RENEWED => {
+                return Outcome::Failed(format!(
+                    "no {name} has renewed its Lease since {}",
+                    rfc3339(last.at)
+                ));
+            }
+            Ok(Some(_)) => {}
+            Ok(None) | Err(_) => {
+                outcome = Outcome::Unknown(format!("{name} has no Lease that can be read"))
+            }
+        }
+    }
+    outcome
+}
+
+async fn check_writes(client: &Client) -> (Outcome, Option<FailingWebhook>) {
+    let refusal = match dry_run(client).await {
+        Ok(()) => return (Outcome::Passed, None),
+        Err(CallError::Api(error)) => match *error {
+            kube::Error::Api(status) => explain_refusal(client, &status.message).await,
+            _ => None,
+        },
+        Err(_) => None,
+    };
+    match refusal {
+        Some((Refusal::Webhook(webhook), message)) => (Outcome::Failed(message), Some(webhook)),
+        // Admission works, and may well have a rule against this object.
+        Some((Refusal::Denied, _)) => (Outcome::Passed, None),
+        _ => (
+            Outcome::Unknown("the dry run of a write gets no clear answer".to_owned()),
+            None,
+        ),
+    }
+}
