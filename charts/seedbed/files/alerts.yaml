@@ -2,6 +2,21 @@
 groups:
 - name: seedbed
   rules:
+  # A ControlPlane repeats the findings of its pools and of its own etcd.
+  - alert: SeedbedFindingCritical
+    expr: max by (kind, namespace, name, reason, machine) (seedbed_object_finding{job="seedbed", kind="ControlPlane", severity="Critical"} or (seedbed_object_finding{job="seedbed", kind="EtcdCluster", severity="Critical"} unless on (namespace, name) seedbed_object_health{job="seedbed", kind="ControlPlane"}))
+    for: 2m
+    labels: {severity: critical}
+    annotations:
+      summary: '{{ $labels.namespace }}/{{ $labels.name }} has the finding {{ $labels.reason }} {{ $labels.machine }}'
+      runbook_url: https://github.com/seedbed/seedbed/blob/main/docs/monitoring.md#seedbedfindingcritical
+  - alert: SeedbedFindingWarning
+    expr: max by (kind, namespace, name, reason, machine) (seedbed_object_finding{job="seedbed", kind="ControlPlane", severity="Warning"} or (seedbed_object_finding{job="seedbed", kind="EtcdCluster", severity="Warning"} unless on (namespace, name) seedbed_object_health{job="seedbed", kind="ControlPlane"}))
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: '{{ $labels.namespace }}/{{ $labels.name }} has the finding {{ $labels.reason }} {{ $labels.machine }}'
+      runbook_url: https://github.com/seedbed/seedbed/blob/main/docs/monitoring.md#seedbedfindingwarning
   - alert: SeedbedEtcdMemberLost
     expr: max by (namespace, name) (seedbed_etcd_healthy_voters{job="seedbed"}) < max by (namespace, name) (seedbed_etcd_wanted_voters{job="seedbed"}) and max by (namespace, name) (seedbed_object_condition{job="seedbed", type="QuorumHealthy", status="True"})
     for: 5m

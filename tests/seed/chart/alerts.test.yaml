@@ -76,6 +76,22 @@ tests:
     - {labels: '{alertname="SeedbedAgentSilent",name="agent"}', value: 1}
     - {labels: '{alertname="SeedbedReconcileFailing",name="failing"}', value: 1}
 
+# A finding that two objects share alerts once, and a planned change does not alert.
+- interval: 1m
+  input_series:
+  - {series: 'seedbed_leader{JOB,pod="a"}', values: 1x60}
+  - {series: 'seedbed_object_health{JOB,kind="ControlPlane",namespace="team",name="prod",health="Critical"}', values: 1x60}
+  - {series: 'seedbed_object_finding{JOB,kind="ControlPlane",namespace="team",name="prod",reason="LostQuorum",severity="Critical"}', values: 1x60}
+  - {series: 'seedbed_object_finding{JOB,kind="EtcdCluster",namespace="team",name="prod",reason="LostQuorum",severity="Critical"}', values: 1x60}
+  - {series: 'seedbed_object_finding{JOB,kind="EtcdCluster",namespace="team",name="state",reason="MemberDown",severity="Warning",machine="e-1"}', values: 1x60}
+  - {series: 'seedbed_object_finding{JOB,kind="ControlPlane",namespace="team",name="edge",reason="RollingOut",severity="Progressing"}', values: 1x60}
+  promql_expr_test:
+  - eval_time: 16m
+    expr: count by (alertname, name) (ALERTS{alertstate="firing"})
+    exp_samples:
+    - {labels: '{alertname="SeedbedFindingCritical",name="prod"}', value: 1}
+    - {labels: '{alertname="SeedbedFindingWarning",name="state"}', value: 1}
+
 # The leader stops after five minutes, and the other replica does not take over.
 - interval: 1m
   input_series:
