@@ -4,6 +4,7 @@ mod agent;
 mod alerts;
 mod bring_up;
 mod deletion;
+mod findings;
 mod members;
 mod moves;
 mod pools;
@@ -40,6 +41,7 @@ const WITH_AGENTS: Steps = steps![
     restore::from_backup,
     restore::everything_lost,
     rollouts::reimaged,
+    findings::with_kubectl,
 ];
 
 #[test]

@@ -36,7 +36,7 @@ pub struct MachineStage {
     stage: Stage,
     pub audit: Audit,
     machines: Mutex<BTreeMap<String, Arc<Machine>>>,
-    load_balancer: LoadBalancer,
+    pub load_balancer: LoadBalancer,
 }
 
 impl Deref for MachineStage {
