@@ -37,7 +37,7 @@ join_crates() {
         find "src/$module" -name '*.rs' -exec sed -i "s/\bcrate::/$module::/g" {} +
         modules+=("$module")
     done
-    find src -name '*.rs' -exec sed -i -E "s/\\b($(IFS='|' && echo "${modules[*]}"))\\b/crate::&/g" {} +
+    find src -name '*.rs' -exec sed -i -E "/^extern crate/! s/\\b($(IFS='|' && echo "${modules[*]}"))\\b/crate::&/g" {} +
     printf 'pub mod %s;\n' "${modules[@]}" >>src/lib.rs
 }
 
