@@ -68,6 +68,10 @@ pub struct ControlPlaneStatus {
     #[schemars(length(max = 32))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub addons: Vec<AddonStatus>,
+    /// The endpoint at which the seed itself has last reached the cluster, as `host:port`. Absent: it may have no route there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 512))]
+    pub reached_endpoint: Option<String>,
     /// The webhook that makes `WritesAccepted` false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failing_webhook: Option<super::FailingWebhook>,

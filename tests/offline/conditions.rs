@@ -171,7 +171,11 @@ If an object has many with the same reason, the operator publishes {burst} at on
 The operator publishes an event when one of these conditions becomes true, or false after it was true:
 {announced}.
 The event has the reason of the [condition](conditions.md), or its type, such as `Ready`, if everything is fine. It is a
-Warning if something is wrong or the object is paused, and otherwise Normal.
+Warning if a finding needs you, and otherwise Normal, as during a planned change.
+
+## Findings
+
+Each new [finding](monitoring.md#health-and-findings) that needs you is a Warning with its reason, such as `KubeletDown`.
 
 ## Other events
 

@@ -95,9 +95,9 @@ fn accept<'a>(
     world: &'a World,
     at: &HostPort,
 ) -> io::Result<(&'a String, &'a Machine, Option<&'a Listener>)> {
-    let machine = world
-        .machines_at(&at.host)
-        .find(|(_, machine)| machine.answers());
+    let machine = world.machines_at(&at.host).find(|(_, machine)| {
+        machine.answers() && (!world.is_endpoint_cut_off || at.host.parse() == Ok(machine.address))
+    });
     let (name, machine) = machine.ok_or(match servers::is_blank(world, &at.host) {
         true => ErrorKind::ConnectionRefused,
         false => ErrorKind::HostUnreachable,

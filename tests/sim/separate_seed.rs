@@ -2,6 +2,7 @@
 
 use std::convert::identity;
 
+use jiff::SignedDuration;
 use serde_json::{Value, json};
 
 use crate::days::{self, Day, as_typed};
@@ -316,7 +317,19 @@ fn a_planned_change_is_no_warning_and_a_dead_endpoint_does_not_hold_it_up() {
         );
         user.edit("value: 2h", "value: 3h");
         user.applies().await;
-        user.waits(300).await;
+        user.waits(1).await;
+        let end = user.world().clock.now() + SignedDuration::from_mins(5);
+        while user
+            .condition("ControlPlane", "UpToDate")
+            .starts_with("False")
+        {
+            assert_eq!(
+                user.condition("ControlPlane", "Stalled"),
+                "False NotStalled"
+            );
+            assert!(user.world().clock.now() < end, "{}", user.said());
+            user.waits(1).await;
+        }
         assert_eq!(
             user.condition("ControlPlane", "UpToDate"),
             "True AsDesired",
@@ -353,5 +366,24 @@ fn what_cannot_be_checked_is_unknown_and_leaves_the_cluster_ready() {
             &user.succeeds("status prod").await,
             &["? Unknown: the seed does not reach the endpoint"],
         );
+    });
+}
+
+#[test]
+fn a_seed_without_a_route_to_the_endpoint_does_not_blame_it_when_the_agents_fall_silent() {
+    with_seed(identity, async |user| {
+        user.world().is_endpoint_cut_off = true;
+        user.boots().await;
+        assert_eq!(
+            user.condition("ControlPlane", "EndpointReachable"),
+            "True AsDesired"
+        );
+        (1..=3).for_each(|server| HungAgent(server).strike(&mut user.world()));
+        user.waits(2 * NOTICED).await;
+        assert_eq!(
+            user.condition("ControlPlane", "EndpointReachable"),
+            "Unknown NotObserved"
+        );
+        assert_eq!(user.condition("ControlPlane", "Ready"), "True AsDesired");
     });
 }

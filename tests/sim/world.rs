@@ -42,6 +42,8 @@ pub struct World {
     pub snapshots: Vec<Arc<Data>>,
     /// The virtual IP and the load balancers drop all packets.
     pub is_endpoint_down: bool,
+    /// They drop only those of the seed.
+    pub is_endpoint_cut_off: bool,
     /// The scheduler crashes on every machine.
     pub is_scheduler_down: bool,
     /// The events of type Warning, each as its reason and its note.
@@ -79,6 +81,7 @@ impl World {
             replies_left: None,
             snapshots: Vec::new(),
             is_endpoint_down: false,
+            is_endpoint_cut_off: false,
             is_scheduler_down: false,
             warnings: Vec::new(),
             log: Log::default(),

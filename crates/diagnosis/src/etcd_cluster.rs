@@ -26,7 +26,7 @@ pub fn verdict(cluster: &EtcdCluster, probes: &Probes, flags: &Flags, now: Times
         ),
         shell: &Shell::in_seed(cluster, flags),
     };
-    let findings = unless_stale(of_etcd_cluster(&object), &object, probes, now);
+    let findings = unless_stale(of_etcd_cluster(&object, now), &object, probes, now);
     let mut verdict = Verdict::of(findings, object.progress, conditions);
     state(cluster).clone_into(&mut verdict.summary.is);
     verdict

@@ -3,12 +3,12 @@
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use seedbed_core::conditions::{
-    Conditions, EventSpec, READY, RECONCILING, Reason, STALLED, is_true, true_reason,
+    Conditions, EventSpec, READY, RECONCILING, Reason, STALLED, UP_TO_DATE, is_true, true_reason,
 };
 use seedbed_core::crd::{FindingStatus, MAX_FINDINGS};
 use seedbed_core::domain::{rfc3339, untrusted};
 
-use crate::{Cause, Finding};
+use crate::{Cause, Finding, is_false};
 
 /// How long an outage lasts before pipelines are told to stop waiting. A reboot of all machines takes less.
 const PATIENCE: SignedDuration = SignedDuration::from_mins(5);
@@ -58,12 +58,16 @@ pub fn publish(
             before.map_or_else(|| rfc3339(now), |old| old.since.clone()),
         ));
     }
+    let is_changing = true_reason(conditions, RECONCILING).is_some_and(|reason| {
+        reason == Reason::EndpointChanging || is_false(conditions, UP_TO_DATE)
+    });
     let mut judged = Conditions::of(conditions);
-    if let Some((reason, finding)) = findings
-        .iter()
-        .zip(&rows)
-        .find_map(|(finding, row)| Some((stall(finding, row, conditions, now)?, finding)))
-    {
+    if let Some((reason, finding)) = findings.iter().zip(&rows).find_map(|(finding, row)| {
+        Some((
+            stall(finding, row, is_changing, now).filter(|_| !is_true(conditions, STALLED))?,
+            finding,
+        ))
+    }) {
         judged.set(STALLED, true, reason, finding.in_one_line());
         // kstatus would call it in progress.
         judged.set(RECONCILING, false, Reason::Blocked, "");
@@ -98,17 +102,13 @@ pub fn publish(
 fn stall(
     finding: &Finding,
     row: &FindingStatus,
-    conditions: &[Condition],
+    is_changing: bool,
     now: Timestamp,
 ) -> Option<Reason> {
     let has_lasted = row
         .since
         .parse()
         .is_ok_and(|since| now.duration_since(since) >= PATIENCE);
-    let is_changing = matches!(
-        true_reason(conditions, RECONCILING),
-        Some(Reason::RollingOut | Reason::AwaitingWindow | Reason::EndpointChanging)
-    );
     let is_due = match finding.cause {
         Cause::MachinesInUse => true,
         // No rollout goes on without etcd.
@@ -117,9 +117,7 @@ fn stall(
         }
         _ => has_lasted && !is_changing,
     };
-    finding
-        .stalled_reason()
-        .filter(|_| is_due && !is_true(conditions, STALLED))
+    finding.stalled_reason().filter(|_| is_due)
 }
 
 fn row(finding: &Finding, since: String) -> FindingStatus {

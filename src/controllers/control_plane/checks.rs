@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use jiff::SignedDuration;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::Client;
 use seedbed_clients::agent::AgentClient;
 use seedbed_clients::kube_ext::call::CallError;
@@ -55,6 +56,8 @@ enum Outcome {
 struct Round {
     outcomes: [Outcome; 3],
     webhook: Option<FailingWebhook>,
+    /// For `status.reachedEndpoint`.
+    reached: Option<String>,
 }
 
 /// The rounds of one control plane.
@@ -129,27 +132,17 @@ impl Checked {
         }
     }
 
-    /// Sets `failingWebhook`, which goes with its condition.
-    pub fn report_webhook(&self, status: &mut ControlPlaneStatus) {
-        let found = self
-            .history
-            .as_ref()
-            .and_then(|history| history.round.webhook.clone());
-        let is_blocked = state_of(status, WRITES_ACCEPTED) == Some("False");
-        status.failing_webhook = found
-            .or(status.failing_webhook.take())
-            .filter(|_| is_blocked);
+    /// Sets the fields that go with the conditions.
+    pub fn report_details(&self, status: &mut ControlPlaneStatus) {
+        let mut webhook = status.failing_webhook.take();
+        if let Some(History { round, .. }) = &self.history {
+            webhook = round.webhook.clone().or(webhook);
+            status.reached_endpoint.clone_from(&round.reached);
+        }
+        let is_blocked =
+            |check: &Condition| check.type_ == WRITES_ACCEPTED && check.status == "False";
+        status.failing_webhook = webhook.filter(|_| status.conditions.iter().any(is_blocked));
     }
-}
-
-fn state_of<'a>(status: &'a ControlPlaneStatus, check: &str) -> Option<&'a str> {
-    Some(
-        &status
-            .conditions
-            .iter()
-            .find(|condition| condition.type_ == check)?
-            .status,
-    )
 }
 
 /// Starts a round if one is due, and takes its result if that is there.
@@ -170,6 +163,7 @@ pub async fn look(published: &Published<'_>, live: &Live) -> Checked {
         let round = Round {
             outcomes: [unknown(), unknown(), unknown()],
             webhook: None,
+            reached: reached_before(published),
         };
         return Checked {
             history: Some(History::after(None, round, clock.monotonic())),
@@ -232,17 +226,7 @@ fn start(published: &Published<'_>, live: &Live) -> Option<AbortOnDropHandle<Rou
             .as_ref()?
             .client_at(at, &control_plane.namespace, context)
     });
-    let was_checked = published
-        .object
-        .status
-        .as_ref()
-        .and_then(|status| state_of(status, ENDPOINT_REACHABLE));
-    let endpoint = check_endpoint(
-        at,
-        from_seed,
-        agents.collect(),
-        was_checked.is_some_and(|state| state != "Unknown"),
-    );
+    let endpoint = check_endpoint(at, from_seed, agents.collect(), reached_before(published));
     let components = [
         (
             MachinePod::ControllerManager,
@@ -262,7 +246,7 @@ fn start(published: &Published<'_>, live: &Live) -> Option<AbortOnDropHandle<Rou
         )
     });
     Some(AbortOnDropHandle::new(tokio::spawn(async move {
-        let (endpoint, controllers, (writes, webhook)) = futures::join!(
+        let ((endpoint, reached), controllers, (writes, webhook)) = futures::join!(
             endpoint.boxed(),
             check_leases(&client, leases).boxed(),
             check_writes(&client).boxed()
@@ -270,40 +254,47 @@ fn start(published: &Published<'_>, live: &Live) -> Option<AbortOnDropHandle<Rou
         Round {
             outcomes: [endpoint, controllers, writes],
             webhook,
+            reached,
         }
     })))
 }
 
-/// The seed may simply lack a route, so its word alone counts only if the endpoint `was_checked` before.
+fn reached_before(published: &Published<'_>) -> Option<String> {
+    published.object.status.as_ref()?.reached_endpoint.clone()
+}
+
+/// The seed may simply lack a route, so its word alone counts only for an endpoint that it has `reached` before. Returns that anew.
 async fn check_endpoint(
     at: HostPort,
     from_seed: Client,
     agents: Vec<AgentClient>,
-    was_checked: bool,
-) -> Outcome {
+    reached: Option<String>,
+) -> (Outcome, Option<String>) {
     if matches!(
         readyz(&from_seed).await,
         Readiness::Ready | Readiness::NotReady(_)
     ) {
-        return Outcome::Passed;
+        return (Outcome::Passed, Some(at.to_string()));
     }
     let mut fault = None;
     for agent in agents {
         let report = agent.report_with(false, std::slice::from_ref(&at)).await;
         match report.ok().and_then(|report| report.host?.reach) {
-            Some(Reach::Reached) => return Outcome::Passed,
+            Some(Reach::Reached) => return (Outcome::Passed, None),
             reach => fault = fault.or(reach.and_then(Reach::fault)),
         }
     }
-    match fault {
+    let reached = reached.filter(|reached| *reached == at.to_string());
+    let outcome = match fault {
         Some(fault) => Outcome::Failed(format!(
             "the seed does not reach {at}, and each server {fault} there"
         )),
-        None if was_checked => Outcome::Failed(format!("the seed no longer reaches {at}")),
+        None if reached.is_some() => Outcome::Failed(format!("the seed no longer reaches {at}")),
         None => Outcome::Unknown(format!(
             "the seed does not reach the endpoint {at}, and no agent can try it"
         )),
-    }
+    };
+    (outcome, reached)
 }
 
 /// Each component comes with whether it has the usual leader election.

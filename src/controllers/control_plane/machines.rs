@@ -64,7 +64,11 @@ pub async fn probe_machines(
             || !listed.hosts.trials.is_empty()
             || found.keys.under_way().next().is_some()
             || removal::awaited(published.etcd).is_some();
-        let changing = |_: &NodeName| is_changing;
+        let rows = || object.status.iter().flat_map(|status| &status.machines);
+        let lacks_kubelet = |name: &NodeName| {
+            rows().any(|row| row.name == name.as_str() && row.kubelet_down.is_some())
+        };
+        let changing = |name: &NodeName| is_changing || lacks_kubelet(name);
         let (probed, answers) = futures::join!(
             probe::probe(object, &served, found, origins, to_release, context),
             driver.ask_agents(&listed, &found.wanted, &changing)

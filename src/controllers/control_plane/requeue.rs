@@ -72,7 +72,8 @@ fn by_progress(facts: &Facts<'_>, status: &ControlPlaneStatus, stable_for: Durat
     {
         return pause(Duration::from_secs(2), stable_for);
     }
-    if !is_whole(facts, status) || addon_rows::is_pending(&live.addons) {
+    let lacks_kubelet = status.machines.iter().any(|row| row.kubelet_down.is_some());
+    if !is_whole(facts, status) || lacks_kubelet || addon_rows::is_pending(&live.addons) {
         let answers = live.api_servers.values().any(Option::is_some);
         return pause(Duration::from_secs(if answers { 1 } else { 3 }), stable_for);
     }

@@ -185,7 +185,7 @@ fn of_the_machines(
     status.components.clone_from(&live.system.components);
     status.unenforced_network_policies = live.system.has_unenforced_policies.then_some(true);
     status.virtual_ip.clone_from(&live.virtual_ip);
-    live.checked.report_webhook(status);
+    live.checked.report_details(status);
     status.self_hosted = live.is_self_hosted.then_some(true);
     if let Some(next) = &probed.rollout {
         status.rollout.clone_from(&next.decision.record);

@@ -2679,6 +2679,10 @@ spec:
                 required:
                 - version
                 type: object
+              reachedEndpoint:
+                description: "The endpoint at which the seed itself has last reached the cluster, as `host:port`. Absent: it may have no route there."
+                maxLength: 512
+                type: string
               readyMachines:
                 description: "Ready and desired machines, for the printer column: `2/3`."
                 maxLength: 16

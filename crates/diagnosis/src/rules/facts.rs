@@ -1,6 +1,7 @@
 //! All that is known of a cluster whose objects can be read.
 
 use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use seedbed_core::conditions::{Reason, UP_TO_DATE};
 use seedbed_core::crd::{ControlPlane, NodePool, RolloutPhase};
 
@@ -76,18 +77,26 @@ impl<'a> Facts<'a> {
             && (is_rolling || self.view.rotation().is_some_and(|it| it.hash.is_none()))
     }
 
+    /// Whether agents may be updating themselves, by the `conditions` of the object that their machines belong to.
+    pub(super) fn is_updating(&self, conditions: &[Condition]) -> bool {
+        !self.probes.is_overdue && is_newly_outdated(conditions, self.view.now)
+    }
+
     /// Whether agents are bringing machines up to date without a plan.
     pub(super) fn is_reloading(&self) -> bool {
         let view = self.view;
-        let is_recent = find(view.conditions(), UP_TO_DATE).is_some_and(|it| {
-            Reason::of(it) == Some(Reason::Outdated)
-                && self.is_within(RELOADING, it.last_transition_time.0)
-        });
-        is_recent
+        self.is_updating(view.conditions())
             && view.control_plane.spec.has_agent()
             && view
                 .rollout()
                 .is_some_and(|it| it.phase == RolloutPhase::Idle)
             && view.machines().all(|row| row.drift.is_empty())
     }
+}
+
+pub(super) fn is_newly_outdated(conditions: &[Condition], now: Timestamp) -> bool {
+    find(conditions, UP_TO_DATE).is_some_and(|condition| {
+        Reason::of(condition) == Some(Reason::Outdated)
+            && now.duration_since(condition.last_transition_time.0) < RELOADING
+    })
 }

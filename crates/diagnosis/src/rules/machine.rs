@@ -1,5 +1,6 @@
 //! The state of each machine. Nothing else decides whether one is joining, changing or broken.
 
+use jiff::Timestamp;
 use seedbed_core::conditions::MEMBERSHIP_SETTLED;
 use seedbed_core::crd::{
     self, AgentStatus, EtcdCluster, MachineStatus, MemberRole, MemberStatus, NodePool,
@@ -10,10 +11,10 @@ use seedbed_core::membership::MAX_ATTEMPTS;
 use seedbed_core::objects::etcd_cluster::owner;
 use seedbed_core::objects::ledger::{self, is_restored};
 
-use super::facts::{Facts, STARTING};
+use super::facts::{Facts, STARTING, is_newly_outdated};
 use super::finding::Cause;
 use crate::probes::{Node, Port, Service};
-use crate::{Phase, Tone, find};
+use crate::{Phase, Tone, find, node_pool};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum State {
@@ -102,7 +103,11 @@ pub(super) fn workers<'a>(
 }
 
 /// The machines of an EtcdCluster, as far as it knows them. Its ControlPlane knows more of those that it owns.
-pub(super) fn of_members(cluster: &EtcdCluster, progress: Phase) -> Vec<Machine<'_>> {
+pub(super) fn of_members(
+    cluster: &EtcdCluster,
+    progress: Phase,
+    now: Timestamp,
+) -> Vec<Machine<'_>> {
     let Some((status, recorded)) = cluster.status.as_ref().zip(ledger::founded(Some(cluster)))
     else {
         return Vec::new();
@@ -148,6 +153,7 @@ pub(super) fn of_members(cluster: &EtcdCluster, progress: Phase) -> Vec<Machine<
             }
             _ if pending.is_some_and(|step| step.is_window()) => State::Changing,
             Some(_) if is_founding || machine.is_learner() => State::Joining,
+            Some(Cause::AgentDown) if is_newly_outdated(&status.conditions, now) => State::Changing,
             fault => fault.map_or(State::Serving, State::Broken),
         };
         machine
@@ -280,6 +286,7 @@ fn worker<'a>(facts: &Facts<'a>, pool: &'a NodePool, row: &'a WorkerStatus) -> M
         }
         _ if is_blank && row.token_expiry.is_some() => State::Unprovisioned,
         _ if is_blank => State::Queued,
+        Some(Cause::AgentDown) if facts.is_updating(node_pool::conditions(pool)) => State::Changing,
         fault => machine.at_rest(facts, fault),
     };
     machine

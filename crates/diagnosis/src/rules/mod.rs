@@ -78,7 +78,7 @@ pub(crate) fn of_node_pool(pool: &Object<'_, NodePool>, facts: Option<&Facts<'_>
     found
 }
 
-pub(crate) fn of_etcd_cluster(etcd: &Object<'_, EtcdCluster>) -> Vec<Finding> {
+pub(crate) fn of_etcd_cluster(etcd: &Object<'_, EtcdCluster>, now: Timestamp) -> Vec<Finding> {
     let (cluster, shell) = (etcd.object, etcd.shell);
     let members = cluster
         .status
@@ -91,7 +91,7 @@ pub(crate) fn of_etcd_cluster(etcd: &Object<'_, EtcdCluster>) -> Vec<Finding> {
     } else if let Some(finding) = outage.or_else(|| of_restore_step(etcd.conditions, shell)) {
         return vec![finding];
     }
-    let machines = machine::of_members(cluster, etcd.progress);
+    let machines = machine::of_members(cluster, etcd.progress, now);
     let due = machines
         .iter()
         .filter(|machine| machine.state == State::Unprovisioned);
