@@ -228,9 +228,9 @@ pub(super) fn of_pool(
 ) -> Option<Finding> {
     let (name, conditions) = (pool.name_any(), node_pool::conditions(pool));
     let why = message(conditions, STALLED).or(message(conditions, READY));
-    let is_explained = machines
-        .iter()
-        .any(|machine| machine.state != State::Serving && machine.is_in(pool));
+    let is_explained = machines.iter().any(|machine| {
+        !matches!(machine.state, State::Serving | State::Changing) && machine.is_in(pool)
+    });
     let needs_person = |state: &str| {
         Finding::new(Cause::PoolStalled, format!("NodePool {name} {state}"))
             .because(why)

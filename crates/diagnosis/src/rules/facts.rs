@@ -77,15 +77,10 @@ impl<'a> Facts<'a> {
             && (is_rolling || self.view.rotation().is_some_and(|it| it.hash.is_none()))
     }
 
-    /// Whether agents may be updating themselves, by the `conditions` of the object that their machines belong to.
-    pub(super) fn is_updating(&self, conditions: &[Condition]) -> bool {
-        !self.probes.is_overdue && is_newly_outdated(conditions, self.view.now)
-    }
-
     /// Whether agents are bringing machines up to date without a plan.
     pub(super) fn is_reloading(&self) -> bool {
         let view = self.view;
-        self.is_updating(view.conditions())
+        outdated_since(view.conditions()).is_some_and(|time| self.is_within(RELOADING, time))
             && view.control_plane.spec.has_agent()
             && view
                 .rollout()
@@ -94,9 +89,8 @@ impl<'a> Facts<'a> {
     }
 }
 
-pub(super) fn is_newly_outdated(conditions: &[Condition], now: Timestamp) -> bool {
-    find(conditions, UP_TO_DATE).is_some_and(|condition| {
-        Reason::of(condition) == Some(Reason::Outdated)
-            && now.duration_since(condition.last_transition_time.0) < RELOADING
-    })
+pub(super) fn outdated_since(conditions: &[Condition]) -> Option<Timestamp> {
+    find(conditions, UP_TO_DATE)
+        .filter(|condition| Reason::of(condition) == Some(Reason::Outdated))
+        .map(|condition| condition.last_transition_time.0)
 }

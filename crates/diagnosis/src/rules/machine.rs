@@ -1,6 +1,7 @@
 //! The state of each machine. Nothing else decides whether one is joining, changing or broken.
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use seedbed_core::conditions::MEMBERSHIP_SETTLED;
 use seedbed_core::crd::{
     self, AgentStatus, EtcdCluster, MachineStatus, MemberRole, MemberStatus, NodePool,
@@ -11,10 +12,12 @@ use seedbed_core::membership::MAX_ATTEMPTS;
 use seedbed_core::objects::etcd_cluster::owner;
 use seedbed_core::objects::ledger::{self, is_restored};
 
-use super::facts::{Facts, STARTING, is_newly_outdated};
+use super::facts::{Facts, STARTING, outdated_since};
 use super::finding::Cause;
 use crate::probes::{Node, Port, Service};
 use crate::{Phase, Tone, find, node_pool};
+
+const AGENT_RESTART: SignedDuration = SignedDuration::from_mins(2);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum State {
@@ -153,7 +156,9 @@ pub(super) fn of_members(
             }
             _ if pending.is_some_and(|step| step.is_window()) => State::Changing,
             Some(_) if is_founding || machine.is_learner() => State::Joining,
-            Some(Cause::AgentDown) if is_newly_outdated(&status.conditions, now) => State::Changing,
+            Some(Cause::AgentDown) if machine.may_update_agent(&status.conditions, now) => {
+                State::Changing
+            }
             fault => fault.map_or(State::Serving, State::Broken),
         };
         machine
@@ -286,7 +291,12 @@ fn worker<'a>(facts: &Facts<'a>, pool: &'a NodePool, row: &'a WorkerStatus) -> M
         }
         _ if is_blank && row.token_expiry.is_some() => State::Unprovisioned,
         _ if is_blank => State::Queued,
-        Some(Cause::AgentDown) if facts.is_updating(node_pool::conditions(pool)) => State::Changing,
+        Some(Cause::AgentDown)
+            if node_pool::progress(pool) != Phase::Stalled
+                && machine.may_update_agent(node_pool::conditions(pool), facts.view.now) =>
+        {
+            State::Changing
+        }
         fault => machine.at_rest(facts, fault),
     };
     machine
@@ -324,11 +334,10 @@ impl<'a> Machine<'a> {
         };
         self.awaits_agent &= self.port(Service::Agent) != Some(Port::Answers);
         // The operator has missed a busy agent once, or has yet to see that it is back.
-        let last_seen = self
-            .agent
-            .and_then(|it| it.last_seen.as_ref()?.parse().ok());
         if self.port(Service::Agent) == Some(Port::Answers)
-            && last_seen.is_some_and(|time| facts.is_within(STARTING, time))
+            && self
+                .silent_since()
+                .is_some_and(|time| facts.is_within(STARTING, time))
         {
             self.agent = None;
         }
@@ -417,6 +426,19 @@ impl<'a> Machine<'a> {
                 _ => return None,
             },
         )
+    }
+
+    /// An agent that updates itself falls silent for a moment, after its object has become outdated.
+    fn may_update_agent(&self, conditions: &[Condition], now: Timestamp) -> bool {
+        self.silent_since()
+            .zip(outdated_since(conditions))
+            .is_some_and(|(silent, outdated)| {
+                outdated < silent && now.duration_since(silent) < AGENT_RESTART
+            })
+    }
+
+    fn silent_since(&self) -> Option<Timestamp> {
+        self.agent?.last_seen.as_ref()?.parse().ok()
     }
 
     /// The state of a machine that no rollout and no change of members is about.
