@@ -27,6 +27,8 @@ use crate::store::Store;
 use crate::world::{Shared, World};
 use crate::{seed, user_data};
 
+const ADOPT_WRITE: &[u8] = include_bytes!("../../crates/commands/src/ops/adopt/write.sh");
+
 const CA: &str = "/etc/kubernetes/pki/ca.crt";
 
 /// The server at 198.18.0.11 is `cp-1`, and so on.
@@ -146,10 +148,7 @@ impl Servers {
                 let machine = machine.unwrap();
                 return facts + &survey(&world, machine, state) + &files(machine, &arguments[1..]);
             }
-            _ if input.starts_with(include_bytes!(
-                "../../crates/commands/src/ops/adopt/write.sh"
-            )) =>
-            {
+            _ if input.starts_with(ADOPT_WRITE) => {
                 write(world.machines.get_mut(&name).unwrap(), input)
             }
             _ if text.contains("the upload is damaged") => drop(
