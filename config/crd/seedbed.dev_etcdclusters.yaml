@@ -32,9 +32,6 @@ spec:
     - jsonPath: .status.findings[0].reason
       name: Reason
       type: string
-    - jsonPath: .status.findings[0].machine
-      name: Machine
-      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -46,6 +43,10 @@ spec:
       name: Paused
       priority: 1
       type: boolean
+    - jsonPath: .status.findings[0].machine
+      name: Machine
+      priority: 1
+      type: string
     - jsonPath: .status.conditions[?(@.type=="Ready")].message
       name: Message
       priority: 1

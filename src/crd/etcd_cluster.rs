@@ -43,7 +43,6 @@ use super::{
     ),
     printcolumn(name = "Health", type_ = "string", json_path = ".status.health"),
     printcolumn(name = "Reason", type_ = "string", json_path = ".status.findings[0].reason"),
-    printcolumn(name = "Machine", type_ = "string", json_path = ".status.findings[0].machine"),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     printcolumn(
         name = "Cluster ID",
@@ -55,6 +54,12 @@ use super::{
         name = "Paused",
         type_ = "boolean",
         json_path = ".spec.paused",
+        priority = 1
+    ),
+    printcolumn(
+        name = "Machine",
+        type_ = "string",
+        json_path = ".status.findings[0].machine",
         priority = 1
     ),
     printcolumn(

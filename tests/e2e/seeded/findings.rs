@@ -19,7 +19,7 @@ const LIMIT: Duration = Duration::from_mins(4);
 fn shows(stage: &MachineStage, name: &str, cells: &[&str]) -> Result<String> {
     let (began, object) = (Instant::now(), format!("controlplanes.seedbed.dev/{name}"));
     block_until(&format!("{name} to be {cells:?}"), LIMIT, || {
-        let row = stage.kubectl(&["-n", NAMESPACE, "get", "--no-headers", &object])?;
+        let row = stage.kubectl(&["-n", NAMESPACE, "get", "--no-headers", "-owide", &object])?;
         let shown = Vec::from_iter(row.split_whitespace());
         ensure!(cells.iter().all(|cell| shown.contains(cell)), "{row}");
         Ok(())

@@ -95,11 +95,17 @@ pub fn statuses() -> Vec<(&'static str, Value)> {
         "message": "m-3: nothing listens at 198.18.0.13:6443",
         "lastTransitionTime": "2026-11-22T07:00:00Z",
     }]);
+    let findings = json!([{
+        "reason": "MachineDown", "severity": "Warning", "machine": "m-3", "message": "m-3 is down",
+        "since": "2026-11-22T07:00:00Z",
+    }]);
     vec![
         (
             "cp",
             json!({
                 "conditions": conditions,
+                "health": "Warning",
+                "findings": findings,
                 "version": "v1.37.1",
                 "replicas": 3,
                 "readyReplicas": 2,
@@ -113,6 +119,8 @@ pub fn statuses() -> Vec<(&'static str, Value)> {
             "etcdc",
             json!({
                 "conditions": conditions,
+                "health": "Warning",
+                "findings": findings,
                 "clusterID": "cdf818194e3a8c32",
                 "replicas": 3,
                 "readyReplicas": 2,
@@ -123,6 +131,8 @@ pub fn statuses() -> Vec<(&'static str, Value)> {
             "np",
             json!({
                 "conditions": conditions,
+                "health": "Warning",
+                "findings": findings,
                 "replicas": 2,
                 "joinedReplicas": 2,
                 "readyReplicas": 1,
