@@ -81,12 +81,12 @@ fn optional(spec: &ControlPlaneSpec) -> impl Iterator<Item = (&Addon, &Builtin)>
     all(spec).filter(|(_, builtin)| builtin.name != BuiltinName::Flannel)
 }
 
-/// Whether the entry of `spec.addons` with this name is [`optional`].
+/// Whether the entry of `spec.addons` with this name is one that a cluster can do without.
 pub fn is_optional(spec: &ControlPlaneSpec, name: &str) -> bool {
     optional(spec).any(|(addon, _)| addon.name == name)
 }
 
-/// The [`optional`] addon that a pod, DaemonSet or Deployment belongs to.
+/// The optional addon that a pod, DaemonSet or Deployment belongs to.
 pub fn optional_owner(spec: &ControlPlaneSpec, namespace: &str, name: &str) -> Option<BuiltinName> {
     let mut owners = optional(spec).map(|(_, builtin)| builtin.name);
     owners.find(|owner| namespace == NAMESPACE && name.starts_with(owner.as_str()))
