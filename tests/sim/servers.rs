@@ -132,10 +132,8 @@ impl Servers {
                 return lines("has", state.uploads.get(arguments[1]).map(|_| "yes"));
             }
             r#"[ ! -e "$1" ] || { cat "$1"; echo; }"# => {
-                return machine
-                    .and_then(|it| it.disk.text(arguments[0]))
-                    .unwrap_or_default()
-                    .to_owned();
+                let content = machine.and_then(|machine| machine.disk.text(arguments[0]));
+                return content.unwrap_or_default().to_owned();
             }
             include_str!("../../crates/commands/src/deliver/start.sh") => {
                 deliver(&mut world, (&name, address), state, arguments)
