@@ -68,7 +68,7 @@ pub(super) fn of_etcd(
     let finding = match Reason::of(health)? {
         Reason::DatabaseFull => of_refusal(&Refusal::Full, "", shell, Shell::kubectl),
         Reason::DataCorrupt => of_refusal(&Refusal::Corrupt, "", shell, Shell::kubectl),
-        Reason::UnreachableFromSeed => unreachable("another voter is healthy"),
+        Reason::UnreachableFromSeed => unreachable("a voter that the seed reaches serves reads"),
         Reason::QuorumLost | Reason::StateUnknown if has_api => unreachable("an API server is ready"),
         Reason::QuorumLost => Finding::new(Cause::LostQuorum, "etcd has lost its quorum")
             .advise(format!("bring back {silent} with the same disks, or go on without them{how}"), shell.restore()),

@@ -143,7 +143,7 @@ pub(super) fn of_fault(shell: &Shell<'_>, machine: &Machine<'_>, cause: Cause) -
             Finding::new(cause, format!("{name} is down or cut off"))
                 .because(silent.map(|parts| format!("there is no answer from its {parts}")))
                 .advise(
-                    "bring the machine back, or replace it in spec.machines and apply that",
+                    "bring back the machine or the route to it, or replace it in spec.machines and apply that",
                     shell.up(),
                 )
         }
@@ -240,7 +240,7 @@ fn of_host(shell: &Shell<'_>, machine: &Machine<'_>, cause: Cause) -> Finding {
     match shell.up().filter(|_| is_over_ssh) {
         Some(up) => finding.advise("repair the machine over SSH", up),
         None if matches!(cause, Cause::KubeletDown | Cause::NodeMissing) => finding.advise(
-            "restart the kubelet. If that does not help, read its log with journalctl -u kubelet",
+            "see why with journalctl -u kubelet, and restart the kubelet",
             shell.ssh(machine.destination, "sudo systemctl restart kubelet"),
         ),
         None => finding.advise(

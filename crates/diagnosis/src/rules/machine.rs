@@ -54,7 +54,7 @@ impl State {
             Self::Joining => "is joining",
             Self::Changing => "is being updated",
             Self::Leaving => "is leaving",
-            Self::Broken(Cause::MachineDown) => "is down",
+            Self::Broken(Cause::MachineDown) => "does not answer",
             Self::Broken(_) => "needs attention",
         })
     }
