@@ -27,9 +27,11 @@ use super::seed_stage::{Space, lacking};
 use crate::minimal;
 
 /// Condition types of a ControlPlane.
-pub const CONDITIONS: [&str; 9] = [
+pub const CONDITIONS: [&str; 12] = [
     "Available",
     "CertificatesValid",
+    "ControllersRunning",
+    "EndpointReachable",
     "EtcdHealthy",
     "MachineConfigsPublished",
     "Paused",
@@ -37,6 +39,7 @@ pub const CONDITIONS: [&str; 9] = [
     "Reconciling",
     "Stalled",
     "UpToDate",
+    "WritesAccepted",
 ];
 
 /// A ControlPlane of the machines `m-1` to `m-3`, at addresses that refuse connections.
