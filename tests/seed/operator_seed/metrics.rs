@@ -43,8 +43,13 @@ fn the_series_of_an_object_come_and_go_with_it() {
             ensure!(years("object_ca_not_after_seconds")? == 10.0);
             ensure!(of("EtcdCluster", "goes", "etcd_wanted_voters", "")? == 3.0);
             of("NodePool", "workers", "object_condition", "type='Ready'")?;
-            // Machines that have not booted yet are no reason to wake anybody.
-            let alerts = prometheus.query("ALERTS")?;
+            // Machines that have not booted yet wait for somebody, but are no reason to wake anybody.
+            let waiting =
+                "alertname='SeedbedFindingWarning',reason='AwaitingMachines',severity='warning'";
+            prometheus.value(&format!(
+                "ALERTS{{{waiting},kind='ControlPlane',name='goes'}}"
+            ))?;
+            let alerts = prometheus.query(&format!("ALERTS unless ALERTS{{{waiting}}}"))?;
             ensure!(alerts.is_empty(), "{alerts:?}");
             Ok(())
         })
