@@ -7,6 +7,9 @@ data:
         if obj.status == nil or obj.status.observedGeneration ~= obj.metadata.generation then
           return health
         end
+        if obj.status.health == "Critical" and obj.status.findings ~= nil then
+          return {status = "Degraded", message = obj.status.findings[1].message}
+        end
         for _, condition in ipairs(obj.status.conditions or {}) do
           if condition.status == "True" and condition.type == "Stalled" then
             return {status = "Degraded", message = condition.message}
