@@ -1,5 +1,7 @@
 //! Writes the objects of a manifest as `kubectl apply` does, so that people can go on with that.
 
+mod managers;
+
 use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -280,10 +282,15 @@ impl Written {
         );
         let applied = if let Some(text) = self.noted() {
             wanted["metadata"]["annotations"][LAST_APPLIED] = text.into();
-            if stored.is_some() {
+            let field_manager = Some(managers::KUBECTL.to_owned());
+            if let Some(stored) = &stored {
+                if let Some(entries) = managers::handed_over(&stored.metadata, &self.metadata) {
+                    wanted["metadata"]["managedFields"] = json!(entries);
+                }
                 let (params, patch) = (
                     PatchParams {
                         dry_run,
+                        field_manager,
                         ..PatchParams::default()
                     },
                     Patch::Merge(with_removals(wanted, &last)),
@@ -294,7 +301,7 @@ impl Written {
                     to.create(
                         &PostParams {
                             dry_run,
-                            field_manager: None,
+                            field_manager,
                         },
                         wanted.to_string().into_bytes(),
                     )
