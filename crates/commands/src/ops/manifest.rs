@@ -281,7 +281,7 @@ impl Manifest {
 
     fn add_content(&mut self, document: &Value) -> Result<(), ManifestError> {
         let replaces = if document["kind"] == "Secret" {
-            let mut secret: Secret = typed(document)?;
+            let mut secret: Secret = typed(&unwrapped(document, "data"))?;
             self.skip_unknown(document, &json!(secret), "");
             // As the API server merges them.
             let text = secret.string_data.take().unwrap_or_default().into_iter();
@@ -290,7 +290,7 @@ impl Manifest {
             let earlier = self.secrets.insert(secret.name_any(), secret.clone());
             earlier.is_some_and(|earlier| earlier != secret)
         } else {
-            let config_map: ConfigMap = typed(document)?;
+            let config_map: ConfigMap = typed(&unwrapped(document, "binaryData"))?;
             self.skip_unknown(document, &json!(config_map), "");
             let earlier = self
                 .config_maps
@@ -412,6 +412,18 @@ fn documents(name: &str, text: Vec<u8>) -> Result<Vec<Value>, ManifestError> {
     }
     let documents = documents.into_iter().filter(|one| !one.is_null());
     Ok(documents.flat_map(list_items).collect())
+}
+
+/// A Secret or ConfigMap without the line breaks in the base64 of this `field`. Kustomize writes them, and Kubernetes skips them.
+fn unwrapped(document: &Value, field: &str) -> Value {
+    let mut document = document.clone();
+    let values = document.get_mut(field).and_then(Value::as_object_mut);
+    for value in values.into_iter().flat_map(|values| values.values_mut()) {
+        if let Value::String(base64) = value {
+            base64.retain(|character| !matches!(character, '\n' | '\r'));
+        }
+    }
+    document
 }
 
 fn typed<T: DeserializeOwned>(document: &Value) -> Result<T, ManifestError> {
