@@ -20,6 +20,10 @@ pub struct Backup {
     #[schemars(length(min = 1, max = 64))]
     #[x_kube(validation = rules::time_zone())]
     pub time_zone: Option<String>,
+    /// Take one more at this time, RFC 3339, or at once if it has passed and the newest backup is older. Default none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "super::schema::time")]
+    pub after: Option<String>,
     /// `{}`: every machine that runs etcd keeps them, in `/var/lib/seedbed/agent/backups`. Needs agents.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machines: Option<BackupMachines>,

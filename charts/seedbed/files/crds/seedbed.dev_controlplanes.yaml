@@ -375,6 +375,11 @@ spec:
               backup:
                 description: Backups of stacked etcd, with the keys that make them usable. Default none.
                 properties:
+                  after:
+                    description: Take one more at this time, RFC 3339, or at once if it has passed and the newest backup is older. Default none.
+                    format: date-time
+                    maxLength: 40
+                    type: string
                   machines:
                     description: "`{}`: every machine that runs etcd keeps them, in `/var/lib/seedbed/agent/backups`. Needs agents."
                     type: object

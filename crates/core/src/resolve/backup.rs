@@ -15,6 +15,8 @@ use crate::pki::certificates_in_der;
 #[derive(Clone, Debug)]
 pub struct Policy {
     schedule: Schedule,
+    /// The time of one more backup.
+    requested: Option<Timestamp>,
     /// Of the schedule, and of days and weeks.
     pub zone: TimeZone,
     /// `None`: the machines, or the operator's volume.
@@ -61,7 +63,11 @@ impl Policy {
     /// When the next backup is due after one at this time.
     pub fn next(&self, after: Timestamp) -> Timestamp {
         let next = self.schedule.next(after, &self.zone);
-        next.unwrap_or(Timestamp::MAX)
+        let requested = self.requested.filter(|requested| *requested > after);
+        next.into_iter()
+            .chain(requested)
+            .min()
+            .unwrap_or(Timestamp::MAX)
     }
 }
 
@@ -105,6 +111,7 @@ fn policy(checker: &mut Checker, given: &crd::Backup) -> Option<Policy> {
     let schedule = checker.take(path, schedule.parse::<Schedule>());
     let zone = given.time_zone.as_deref().unwrap_or("UTC");
     let zone = time_zone(checker, "spec.backup.timeZone", zone);
+    super::fields::time(checker, "spec.backup.after", given.after.as_ref());
     let stores = [
         given.machines.is_some(),
         given.s3.is_some(),
@@ -130,6 +137,7 @@ fn policy(checker: &mut Checker, given: &crd::Backup) -> Option<Policy> {
     };
     Some(Policy {
         schedule: schedule?,
+        requested: given.after.as_ref().and_then(|time| time.parse().ok()),
         zone: zone?,
         bucket,
         recipients: given.recipients.clone(),
@@ -247,6 +255,22 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+
+    #[test]
+    fn a_requested_time_adds_one_backup() {
+        let recipient = format!("age1{}", "q".repeat(58));
+        let given =
+            json!({"volume": {}, "recipients": [recipient], "after": "2027-01-31T02:20:00Z"});
+        let policy = resolve(&serde_json::from_value(given).unwrap()).unwrap();
+        let time = |clock: &str| {
+            format!("2027-01-31T{clock}:00Z")
+                .parse::<Timestamp>()
+                .unwrap()
+        };
+        for (newest, next) in [("01:00", "02:00"), ("02:00", "02:20"), ("02:20", "03:00")] {
+            assert_eq!(policy.next(time(newest)), time(next));
+        }
+    }
 
     fn resolved(s3: Value, recipient: &str) -> Result<Policy, Vec<Problem>> {
         resolve(&serde_json::from_value(json!({"s3": s3, "recipients": [recipient]})).unwrap())

@@ -94,6 +94,7 @@ fn own_ca() -> Value {
 
 fn other_backup(mut fields: Value) -> Value {
     fields["recipients"] = json!([format!("age1{}", "q".repeat(58))]);
+    fields["after"] = json!("2027-01-31T02:00:00Z");
     fields
 }
 
