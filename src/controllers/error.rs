@@ -33,8 +33,8 @@ pub enum Error {
     Task(#[from] tokio::task::JoinError),
     /// A foreign Secret has the name that is needed.
     #[error(
-        "Secret {secret} exists and does not belong to this {kind}; give the {kind} or the machine another name, or \
-         delete the Secret if nothing uses it"
+        "Secret {secret} exists and does not belong to this {kind}; give the {kind} or the machine another name, or {}",
+        seedbed_core::objects::reclaim::ADVICE
     )]
     Occupied {
         /// Name of the Secret.

@@ -55,6 +55,7 @@ mod owned_secrets;
 #[doc(hidden)]
 pub mod planners;
 mod published_spec;
+mod reclaim;
 mod references;
 mod relations;
 mod requeue;

@@ -7,6 +7,7 @@
 //! - `approve <name>` approves the plan of the ControlPlane, or else the EtcdCluster, NodePool or EtcdRestore, with this name
 //! - `delete <kind> <name>`, `lose status of <kind> <name>`
 //! - `restore <kind> <name>` restores a deleted object without its owner reference, `... with its owner` with it
+//! - `restore the seed` creates every object anew, without its owner and its status
 //! - `bring ca <secret>`, `bring broken ca <secret>`, `bring keys <secret>`, `bring client of etcd <secret>` create what users can
 //!   provide
 //! - `bring certificate of ca <secret>` keeps the CA's key out of the seed; `sign requests of <secret>` signs with it

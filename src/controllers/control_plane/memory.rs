@@ -27,6 +27,7 @@ use crate::unchanged::Unchanged;
 
 #[derive(Default)]
 pub struct Memory {
+    pub reclaimed: crate::reclaim::Memory,
     /// What was known when nothing was left to write.
     pub in_order: Expiring<Unchanged<InOrder>>,
     /// Hash of the objects that were in place in the workload cluster.

@@ -53,6 +53,7 @@ use self::published::Published;
 use super::error::{Error, Stop};
 use super::kept;
 use super::published_spec::Refused;
+use super::reclaim;
 use super::self_hosted;
 use super::unchanged::Unchanged;
 use super::verdict;
@@ -80,6 +81,9 @@ pub async fn reconcile(
     // Its EtcdCluster goes on: it changes no member of a cluster with another ID, and a person may accept that ID.
     if let Some(hold) = self_hosted::restored(&object, context).await? {
         return update_status(&object, &Progress::Paused(hold), None, context).await;
+    }
+    if reclaim::control_plane(&object, &context.memory.reclaimed, context).await? {
+        context.memory.kept.forget();
     }
     let taken_back = Box::pin(kept::take_back(
         &*object,

@@ -37,7 +37,8 @@ pub fn of_config_map(config_map: &ConfigMap, ours: &str, name: &str) -> LedgerBa
         }
         return LedgerBackup::Unreadable(format!(
             "ConfigMap {name} has no owner reference to this cluster's object, so that anybody may have made \
-             it; delete it, or restore it from a backup with its owner reference"
+             it; {}",
+            seedbed_core::objects::reclaim::ADVICE
         ));
     }
     let text = config_map

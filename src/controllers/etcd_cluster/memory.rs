@@ -32,6 +32,7 @@ const BACKUP_PERIOD: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
 pub struct Memory {
+    pub reclaimed: crate::reclaim::Memory,
     /// The ledger ConfigMap as it was last seen or written.
     backup: Expiring<BackupRecord>,
     /// What earlier probes of the members have shown.

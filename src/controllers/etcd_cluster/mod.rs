@@ -55,6 +55,7 @@ use self::plan::rollout::pause;
 use self::plan::{BackupWrite, Members, Plan};
 use super::error::Error;
 use super::kept;
+use super::reclaim;
 use super::verdict;
 use super::write_status::{Fence, write_status};
 use crate::fair_limit::Permit;
@@ -91,6 +92,9 @@ pub async fn reconcile(
     }
     if owner(&cluster).is_none() {
         let (memory, seen) = (&context.memory.kept, &context.secret_indexes.etcd_clusters);
+        if reclaim::etcd_cluster(&cluster, &context.memory.reclaimed, context).await? {
+            memory.forget();
+        }
         if let Some(pause) = kept::take_back(&*cluster, permit, memory, context).await? {
             return Ok(pause);
         }

@@ -375,7 +375,8 @@ impl<K: Stored> Places<'_, K> {
         } else {
             let message = format!(
                 "does not belong to this {kind}, and keeps it from taking the running cluster back from Secret {copy}; \
-                 delete it, or if --cascade=orphan has left it, make this {kind} its owner"
+                 {}",
+                seedbed_core::objects::reclaim::ADVICE
             );
             Blocked::Stalled(vec![Problem {
                 path: what,

@@ -13,6 +13,7 @@ use crate::requeue::StatusChange;
 
 #[derive(Default)]
 pub struct Memory {
+    pub reclaimed: crate::reclaim::Memory,
     /// Machine configs that were in place.
     pub configs: Expiring<WorkerConfigs>,
     /// The address of each listed worker, by its name, for when its Node is gone.

@@ -49,6 +49,7 @@ pub use self::status::is_drift_named;
 pub use self::workers::asked_by_name;
 use super::error::{Error, Stop};
 use super::published_spec::store;
+use super::reclaim;
 use super::verdict;
 use super::write_status::write_status;
 use crate::fair_limit::Permit;
@@ -72,6 +73,9 @@ pub async fn reconcile(
         return update_status(&object, None, None, &Progress::Paused(hold), context).await;
     }
     let last = &context.memory.last;
+    if reclaim::node_pool(&object, &context.memory.reclaimed, context).await? {
+        last.begins();
+    }
     let seen = &context.secret_indexes.node_pools;
     if let Some(rest) = last.rest(&object, seen, context.clock.monotonic()) {
         return Ok(rest);

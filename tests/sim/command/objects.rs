@@ -64,6 +64,7 @@ pub fn carry_out(world: &mut World, words: &[&str], line: &str, input: &str) -> 
                 .ok_or("it is not there")?;
             world.seed.back_up(gone);
         }
+        ["restore", "the", "seed"] => restore_seed(world)?,
         ["restore", kind, name, ref with_its_owner @ ..] => {
             restore(world, kind, name, !with_its_owner.is_empty())?;
         }
@@ -97,6 +98,26 @@ fn restore(world: &mut World, kind: &str, name: &str, with_its_owner: bool) -> R
         object["metadata"]["ownerReferences"] = Value::Null;
     }
     put(world, kind, object)
+}
+
+/// As Velero does: each object gets a new UID, and has neither an owner nor a status.
+fn restore_seed(world: &mut World) -> Result<(), String> {
+    let all = Vec::from_iter(
+        KINDS
+            .iter()
+            .flat_map(|kind| world.seed.store.all(kind))
+            .cloned(),
+    );
+    for object in &all {
+        world.seed.store.delete(&object.id);
+    }
+    for object in all {
+        let mut restored = object.json();
+        let lost = json!({"metadata": {"ownerReferences": null}, "status": null});
+        json_patch::merge(&mut restored, &lost);
+        put(world, object.id.kind, restored)?;
+    }
+    Ok(())
 }
 
 /// A script cannot name the hash, because it depends on random keys.

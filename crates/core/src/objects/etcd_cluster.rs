@@ -5,8 +5,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::{Resource, ResourceExt};
 
 use crate::crd::EtcdCluster;
-use crate::objects::names;
 use crate::objects::owner::controller_of;
+use crate::objects::{names, reclaim};
 
 /// The ControlPlane that owns this cluster; `None` for one on machines of its own.
 pub fn owner(cluster: &EtcdCluster) -> Option<&str> {
@@ -22,10 +22,10 @@ pub fn owner_in(cluster: &ObjectMeta) -> Option<&str> {
         .map(|owner| owner.name.as_str())
 }
 
-/// What to do about a stacked cluster without an owner, as `kubectl delete controlplane --cascade=orphan` leaves it;
+/// What to do about a stacked cluster without an owner, as a restored seed or `--cascade=orphan` leaves it;
 /// `None` for every other. It runs on the machines of a control plane, so it must not get its own machine configs.
 ///
-/// No ControlPlane adopts it by its label: its ledger and Secrets would be trusted by their labels, too, and anybody can
+/// No ControlPlane adopts it by its label unasked: its ledger and Secrets would be trusted by their labels, too, and anybody can
 /// write those.
 pub fn orphaned(cluster: &EtcdCluster) -> Option<String> {
     let name = cluster.name_any();
@@ -33,11 +33,9 @@ pub fn orphaned(cluster: &EtcdCluster) -> Option<String> {
     let is_stacked = cluster.labels().get(label) == Some(&name);
     (is_stacked && controller_of(&cluster.metadata).is_none()).then(|| {
         format!(
-            "ControlPlane {name:?} was deleted without its EtcdCluster, and nobody looks after the members; to go on, \
-             create the ControlPlane again, if it is not there, and make it the owner (metadata.ownerReferences, \
-             with controller and blockOwnerDeletion) of this EtcdCluster, of ConfigMap {} and of all Secrets with the label {label}={name}; to give the cluster \
-             up, delete these",
-            names::etcd_ledger(&name)
+            "it has lost its owner, ControlPlane {name:?}, and nobody looks after the members. Create the ControlPlane again if it \
+             is gone; {}",
+            reclaim::ADVICE
         )
     })
 }

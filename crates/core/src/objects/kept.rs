@@ -235,6 +235,13 @@ pub fn sealed<K: Keyed>(mut copy: Secret, object: &K) -> Secret {
     copy
 }
 
+/// A copy that was restored with another UID, with a seal for that.
+pub fn resealed(mut copy: Secret) -> Secret {
+    let uid = copy.uid().unwrap_or_default();
+    copy.annotations_mut().insert(SEAL.to_owned(), uid);
+    copy
+}
+
 /// Whether somebody who may update Secrets has made this copy.
 pub fn is_sealed(copy: &impl ResourceExt) -> bool {
     let seal = copy.annotations().get(SEAL);

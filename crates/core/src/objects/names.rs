@@ -158,6 +158,16 @@ pub const ANNOTATION_MOVING: &str = "seedbed.dev/moving";
 /// Annotation on a ControlPlane: its cluster has managed itself, with a ControlPlane of the same name in this namespace. The
 /// operator gives that one [`ANNOTATION_MOVED_TO`].
 pub const ANNOTATION_HOSTED_IN: &str = "seedbed.dev/hosted-in";
+/// Annotation on a ControlPlane, EtcdCluster or NodePool: it owns what has its labels and no owner, and was created before this
+/// time, RFC 3339.
+#[doc(hidden)]
+pub const ANNOTATION_RECLAIM: &str = "seedbed.dev/reclaim";
+/// Annotation on the same kinds: the failed scripts that the delivery runs once more, separated by commas. A finding names each.
+#[doc(hidden)]
+pub const ANNOTATION_DELIVER_AGAIN: &str = "seedbed.dev/deliver-again";
+/// Annotation on the same kinds: the checks of machines that the delivery ignores, separated by commas.
+#[doc(hidden)]
+pub const ANNOTATION_IGNORE_PREFLIGHT: &str = "seedbed.dev/ignore-preflight";
 /// Key of the ledger ConfigMap.
 pub const LEDGER_KEY: &str = "ledger.json";
 

@@ -4,6 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Resource, ResourceExt};
 use seedbed_core::conditions::{PAUSED, READY, RECONCILING, Reason, STALLED, true_reason};
 use seedbed_core::objects::hold::Hold;
+use seedbed_core::objects::reclaim;
 
 use super::finding::{Cause, Finding};
 use super::shell::Shell;
@@ -75,6 +76,18 @@ impl<K: Resource<DynamicType = ()>> Object<'_, K> {
                 "correct the spec, or approve the plan to try again. To read it",
                 plan,
             ),
+            _ if message(self.conditions, STALLED)
+                .is_some_and(|it| it.contains(reclaim::ADVICE)) =>
+            {
+                new(
+                    Cause::Stalled,
+                    &format!("what belongs to {} has lost its owner", self.noun),
+                )
+                .advise(
+                    "delete nothing, and have the objects reclaim it, as the evidence says",
+                    None,
+                )
+            }
             _ => {
                 let words = stall_in_words(self.conditions);
                 new(Cause::Stalled, &format!("{} is {}", self.noun, words.state)).advise(
