@@ -310,6 +310,11 @@ pub struct Certificates {
     /// key that is not in the seed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_keys_on_nodes: Option<CaKeysOnNodes>,
+    /// CAs and keys that you provide, as with SOPS or another controller. Seedbed waits for their Secrets, and never creates
+    /// them. Default none: Seedbed uses those that exist before the object does, and creates the others.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 4))]
+    pub provided: Option<Vec<ProvidedKey>>,
     /// ControlPlane only: replace CAs and keys while the cluster runs. Default: never.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rotation: Option<super::Rotation>,
@@ -322,6 +327,23 @@ pub struct Certificates {
     )]
     #[schemars(schema_with = "super::schema::time")]
     pub extend_cas_after: Option<String>,
+}
+
+/// A CA or a key that the user may provide, in a Secret with `tls.crt` and `tls.key`.
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(transform = super::schema::values)]
+pub enum ProvidedKey {
+    /// Secret `<name>-ca`.
+    #[serde(rename = "ClusterCA")]
+    ClusterCa,
+    /// Secret `<name>-etcd`.
+    #[serde(rename = "EtcdCA")]
+    EtcdCa,
+    /// Secret `<name>-proxy`.
+    #[serde(rename = "FrontProxyCA")]
+    FrontProxyCa,
+    /// Secret `<name>-sa`.
+    ServiceAccount,
 }
 
 /// Key algorithms (kubeadm `encryptionAlgorithm`).

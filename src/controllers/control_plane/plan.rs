@@ -28,6 +28,7 @@ use seedbed_core::domain::{
 use seedbed_core::machine::WantedFile;
 use seedbed_core::machine_config::machine_contents;
 use seedbed_core::manifests::check_patches;
+use seedbed_core::objects::provided;
 use seedbed_core::objects::secrets::{SecretMaker, kubeconfig_data};
 use seedbed_core::objects::{adopted, ledger, names, release};
 use seedbed_core::pki::inventory::machine_leaves;
@@ -86,6 +87,22 @@ pub fn plan(facts: &Facts<'_>) -> Plan {
     {
         return Plan::awaiting(Reason::AwaitingEtcdCluster, text);
     }
+    let missing = missing_keys(facts, published);
+    if !missing.is_empty() {
+        return Plan::stalled(missing);
+    }
+    plan_with_keys(facts, founding, published)
+}
+
+fn missing_keys(facts: &Facts<'_>, published: bool) -> Vec<Problem> {
+    let spec = &facts.observed.object.spec;
+    let exists = |name: &str| published || facts.observed.secrets.contains_key(name);
+    let (name, usable) = (&facts.control_plane.name, PkiSecret::adoptable(spec));
+    provided::missing(name, spec.certificates.as_ref(), &usable, exists)
+}
+
+/// The rest of the plan, once nothing that it needs is missing: certificates, the EtcdCluster, and then the machine configs.
+fn plan_with_keys(facts: &Facts<'_>, founding: Option<InitialCluster>, published: bool) -> Plan {
     let state = facts.pki;
     let mut pki = match plan_pki(&facts.certified(), state, published, facts.now) {
         Ok(pki) => pki,
@@ -113,7 +130,7 @@ pub fn plan(facts: &Facts<'_>) -> Plan {
     );
     // An EtcdCluster changes only once certificates are stored. If that fails, the last published spec would change it back, and
     // each of the two writes would cause the next reconcile.
-    if observed.is_none() || writes.is_empty() {
+    if facts.observed.etcd.is_none() || writes.is_empty() {
         writes.extend(etcd_write(facts));
     }
     if writes.is_empty() && !unsigned.is_empty() {

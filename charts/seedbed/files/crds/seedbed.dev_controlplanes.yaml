@@ -489,7 +489,7 @@ spec:
                 - message: exactly one of machines, s3 and volume must be given; keep one
                   rule: "[has(self.machines), has(self.s3), has(self.volume)].exists_one(given, given)"
               certificates:
-                description: "Certificates and keys. To use your own CAs, create the Secrets `<name>-ca`, `<name>-etcd`, `<name>-proxy` and\n`<name>-sa` before the ControlPlane. Further CAs after the first certificate of a `tls.crt` are trusted, too."
+                description: "Certificates and keys. To use your own CAs, create the Secrets `<name>-ca`, `<name>-etcd`, `<name>-proxy` and\n`<name>-sa`, and list them in `provided`. Further CAs after the first certificate of a `tls.crt` are trusted, too."
                 properties:
                   caKeysOnNodes:
                     description: "Which CA keys the machines have. ClusterCA: the cluster CA's only, which the controller\nmanager signs kubelet certificates with. All: every CA's, as kubeadm. None: no CA key at all, and\nthe operator signs kubelet certificates. Default ClusterCA (profile Kubeadm: All). No machine has a\nkey that is not in the seed."
@@ -538,6 +538,19 @@ spec:
                     x-kubernetes-validations:
                     - message: leafValidity must be a duration of 30m to 876000h in hours, minutes and seconds such as 24h, 15m or 1h30m
                       rule: self.matches('^([0-9]{1,6}h)?([0-9]{1,8}m)?([0-9]{1,9}s)?$') && duration(self) >= duration('30m') && duration(self) <= duration('876000h')
+                  provided:
+                    description: "CAs and keys that you provide, as with SOPS or another controller. Seedbed waits for their Secrets, and never creates\nthem. Default none: Seedbed uses those that exist before the object does, and creates the others."
+                    items:
+                      description: A CA or a key that the user may provide, in a Secret with `tls.crt` and `tls.key`.
+                      enum:
+                      - ClusterCA
+                      - EtcdCA
+                      - FrontProxyCA
+                      - ServiceAccount
+                      type: string
+                    maxItems: 4
+                    type: array
+                    x-kubernetes-list-type: atomic
                   rotation:
                     description: "ControlPlane only: replace CAs and keys while the cluster runs. Default: never."
                     properties:

@@ -253,6 +253,19 @@ spec:
                     x-kubernetes-validations:
                     - message: leafValidity must be a duration of 30m to 876000h in hours, minutes and seconds such as 24h, 15m or 1h30m
                       rule: self.matches('^([0-9]{1,6}h)?([0-9]{1,8}m)?([0-9]{1,9}s)?$') && duration(self) >= duration('30m') && duration(self) <= duration('876000h')
+                  provided:
+                    description: "CAs and keys that you provide, as with SOPS or another controller. Seedbed waits for their Secrets, and never creates\nthem. Default none: Seedbed uses those that exist before the object does, and creates the others."
+                    items:
+                      description: A CA or a key that the user may provide, in a Secret with `tls.crt` and `tls.key`.
+                      enum:
+                      - ClusterCA
+                      - EtcdCA
+                      - FrontProxyCA
+                      - ServiceAccount
+                      type: string
+                    maxItems: 4
+                    type: array
+                    x-kubernetes-list-type: atomic
                   rotation:
                     description: "ControlPlane only: replace CAs and keys while the cluster runs. Default: never."
                     properties:

@@ -54,7 +54,8 @@ use crate::ops::warnings;
 /// what exists, so a second run writes the same bytes. The layout is that of the Secrets: NAME-ca, NAME-etcd
 /// and NAME-proxy with tls.crt and tls.key, NAME-agent with those of the agents' CA, NAME-sa with the service-account
 /// keys, NAME-encryption with the key for Secrets in etcd (profile Hardened), NAME-MACHINE-certs, and NAME-kubeconfig
-/// with the administrators' kubeconfig in "value". To use your own CAs, put them there first. With tls.crt alone, render
+/// with the administrators' kubeconfig in "value". To use your own CAs, put them there first, or give their Secrets
+/// in FILE. With tls.crt alone, render
 /// writes what you have to sign to NAME-ca-csr and so on; put the certificates into the directory of the CA.
 /// NAME-founding.json has the initial members of the etcd cluster and its token; for an EtcdCluster it is
 /// NAME-etcd-ledger.json. Once it exists, render never creates CAs again.
@@ -100,6 +101,7 @@ pub(super) fn render(
     let output = Output::open(path, names(&objects))?;
     let pki_path = args.pki.clone().unwrap_or_else(|| path.join(PKI));
     let (pki, now) = (PkiFolder::open(&pki_path)?, context.clock.now());
+    pki.take_provided(&manifest)?;
     let token: Token = PLACEHOLDER.parse()?;
     let of_cas = RefCell::new(BTreeSet::new());
     let keys = |of: Holder<'_>| {

@@ -1,5 +1,6 @@
 //! Reads objects of Seedbed's kinds from files, and the Secrets and ConfigMaps that they refer to.
 
+mod keys;
 mod repeated;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -98,6 +99,8 @@ pub(crate) struct Manifest {
     pub(crate) config_maps: BTreeMap<String, ConfigMap>,
     /// What the files have beside these, with the reason and the fix.
     pub(crate) skipped: Vec<String>,
+    /// The skipped documents that stand for Secrets, by the name of the Secret.
+    pub(crate) promised_secrets: BTreeMap<String, String>,
 }
 
 /// Reads files; `-` is standard input. Leaves out the status of objects, which only the operator writes.
@@ -273,6 +276,9 @@ impl Manifest {
                 self.add_content(document)?;
                 continue;
             };
+            let promised = keys::promised_secret(document).filter(|_| !is_elsewhere);
+            self.promised_secrets
+                .extend(promised.map(|name| (name, named(document))));
             self.skipped
                 .push(format!("{} is skipped; {why}", named(document)));
         }

@@ -1,6 +1,7 @@
 //! Certificates and keys in a folder, laid out like the Secrets of the seed.
 
 use std::collections::BTreeMap;
+use std::error::Error;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -27,6 +28,7 @@ use seedbed_core::pki::{Ca, CertSpec, ClusterPki, Leaf, MachinePki};
 
 use super::files::{FileError, context, private_folder, remove_folder, replace_folder, write_file};
 use crate::ops::machines::{Credentials, Holder};
+use crate::ops::manifest::Manifest;
 
 /// One for CAs, one for what they sign, one that finds nothing left to do, and one to spare.
 const MAX_BATCHES: usize = 4;
@@ -154,6 +156,22 @@ impl PkiFolder {
             path: path.to_owned(),
             _lock: folder,
         })
+    }
+
+    /// Stores the CAs and keys that a manifest has, unless the folder has its own. Fails for those that somebody else is to
+    /// bring: new ones in their place would be the cluster's for life.
+    pub(crate) fn take_provided(&self, manifest: &Manifest) -> Result<(), Box<dyn Error>> {
+        for name in manifest.adoptable_secrets() {
+            let given = manifest.secrets.get(&name).and_then(|it| it.data.as_ref());
+            if let (Some(data), None) = (given, self.load(&name)?) {
+                self.store(&name, data)?;
+            }
+        }
+        let awaited = manifest.awaited_keys(|name| self.path.join(name).exists());
+        match awaited.is_empty() {
+            true => Ok(()),
+            false => Err(awaited.join("\n").into()),
+        }
     }
 
     /// Creates what is missing, then reads everything back, so that nothing is rendered before it is stored.

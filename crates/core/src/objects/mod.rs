@@ -21,6 +21,8 @@ pub mod marks;
 pub mod names;
 pub mod owner;
 #[doc(hidden)]
+pub mod provided;
+#[doc(hidden)]
 pub mod reclaim;
 #[doc(hidden)]
 pub mod referenced;

@@ -16,10 +16,13 @@ use seedbed_core::domain::{EtcdCluster, InitialCluster, Machine, Problem};
 use seedbed_core::machine::{MachineSpec, Wanted, WantedFile};
 use seedbed_core::machine_config::etcd_machine_contents;
 use seedbed_core::manifests::check_etcd_patches;
+use seedbed_core::objects::provided;
 use seedbed_core::objects::secrets::SecretMaker;
 use seedbed_core::objects::{ledger, names};
+use seedbed_core::pki::Ca;
 use seedbed_core::pki::inventory::etcd_machine_leaves;
 use seedbed_core::pki::plan::plan_etcd_cluster;
+use seedbed_core::pki::secret_names::PkiSecret;
 use seedbed_core::pki::state::{PkiState, Secrets};
 use seedbed_core::pki::{MachinePki, secret_names};
 
@@ -53,6 +56,17 @@ pub fn plan(facts: &Facts<'_>) -> Plan {
     let moved = |founding| ledger::moved(machines, founding);
     if let Some(problem) = founding.as_ref().and_then(moved) {
         return Plan::stalled([problem]);
+    }
+    let certificates = facts.object.spec.certificates.as_ref();
+    let exists = |name: &str| facts.was_published() || facts.secrets.contains_key(name);
+    let missing = provided::missing(
+        &facts.cluster.name,
+        certificates,
+        &[PkiSecret::Ca(Ca::Etcd)],
+        exists,
+    );
+    if !missing.is_empty() {
+        return Plan::stalled(missing);
     }
     let state = facts.pki;
     let pki = plan_etcd_cluster(facts.cluster, state, facts.was_published(), facts.now);

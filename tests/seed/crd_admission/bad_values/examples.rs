@@ -100,7 +100,7 @@ fn other_backup(mut fields: Value) -> Value {
 
 fn rotation() -> Value {
     let time = "2027-01-31T02:00:00Z";
-    json!({"rotation": {"after": time, "keys": ["ClusterCA"]}, "extendCAsAfter": time})
+    json!({"rotation": {"after": time, "keys": ["ClusterCA"]}, "extendCAsAfter": time, "provided": ["EtcdCA"]})
 }
 
 fn control_plane() -> Value {

@@ -130,8 +130,6 @@ fn control_plane(
             ..cluster.dns
         }),
         certificates: said(Certificates {
-            rotation: None,
-            extend_cas_after: None,
             key_algorithm: key_algorithm(
                 &defaults,
                 cluster.encryption_algorithm,
@@ -146,7 +144,7 @@ fn control_plane(
                 cluster.ca_certificate_validity_period,
             ),
             directory: defaults.beyond("certificates.directory", cluster.certificates_dir),
-            ca_keys_on_nodes: None,
+            ..Certificates::default()
         }),
         image_repository: defaults.beyond("imageRepository", cluster.image_repository),
         feature_gates: feature_gates(cluster.feature_gates),

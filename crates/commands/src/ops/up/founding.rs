@@ -54,13 +54,7 @@ impl<'a> Founding<'a> {
             state, manifest, ..
         } = site;
         let (pki, now) = (PkiFolder::open(&state.pki()?)?, site.context.clock.now());
-        for secret in PkiSecret::adoptable(&manifest.control_planes[0].spec) {
-            let name = secret.name(&control_plane.name);
-            let brought = manifest.secrets.get(&name).and_then(|it| it.data.as_ref());
-            if let (Some(data), None) = (brought, pki.load(&name)?) {
-                pki.store(&name, data)?;
-            }
-        }
+        pki.take_provided(manifest)?;
         let holder = Holder::ControlPlane(control_plane);
         let keys = pki.complete(holder, now)?;
         if let Some(warning) = keys.warning(holder) {

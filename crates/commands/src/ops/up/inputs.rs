@@ -68,6 +68,7 @@ fn find(manifest: &Manifest, objects: &Objects, is_new: bool) -> Found {
     found.kubelets(manifest, objects);
     found.proxy(manifest, objects);
     if is_new {
+        found.faults.extend(manifest.awaited_keys(|_| false));
         found.left_to_others(manifest);
     }
     found
