@@ -9,10 +9,9 @@ metadata:
   name: dual-stack
   namespace: clusters
 spec:
-  version: v1.37.1
-  endpoint:
-    host: api.example.net
-  replicas: 3
+  preset: v0.4
+  version: v1.37.3
+  endpoint: {host: 198.18.0.10, virtualIP: {}}
   machines:
   - name: cp-1
     address: 198.18.0.11
@@ -27,6 +26,3 @@ spec:
   network:
     podCIDRs: [10.244.0.0/16, "fd00:10:244::/56"]
     serviceCIDRs: [10.96.0.0/16, "fd00:10:96::/112"]
-  machineConfig:
-    # Also lets the kernel forward IPv6.
-    osPreparation: true

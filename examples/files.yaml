@@ -1,25 +1,13 @@
-# Files and commands of your own: a CNI configuration from a ConfigMap, a registry's credentials
-# from a Secret, and commands before and after the kubelet starts. All objects are applied together.
+# Files and commands of your own: kernel settings from a ConfigMap, a registry's credentials from a Secret, and commands before
+# and after the kubelet starts. All objects are applied together.
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: edge-cni
+  name: edge-kernel
   namespace: clusters
 data:
-  10-bridge.conflist: |
-    {
-      "cniVersion": "1.0.0",
-      "name": "bridge",
-      "plugins": [
-        {
-          "type": "bridge",
-          "bridge": "cni0",
-          "isGateway": true,
-          "ipMasq": true,
-          "ipam": {"type": "host-local", "ranges": [[{"subnet": "10.244.0.0/24"}]]}
-        }
-      ]
-    }
+  inotify.conf: |
+    fs.inotify.max_user_instances = 1024
 ---
 apiVersion: v1
 kind: Secret
@@ -38,28 +26,21 @@ metadata:
   name: edge
   namespace: clusters
 spec:
-  version: v1.37.1
+  preset: v0.4
+  version: v1.37.3
   replicas: 1
   machines:
-  - name: edge-1
-    address: 198.18.0.31
-  network:
-    podCIDRs:
-    - 10.244.0.0/16
+  - {name: edge-1, address: 198.18.0.31}
   machineConfig:
     files:
-    - path: /etc/cni/net.d/10-bridge.conflist
+    - path: /etc/sysctl.d/60-inotify.conf
       contentFrom:
-        configMapKeyRef:
-          name: edge-cni
-          key: 10-bridge.conflist
+        configMapKeyRef: {name: edge-kernel, key: inotify.conf}
     - path: /etc/containerd/certs.d/registry.example.net/hosts.toml
       permissions: "0600"
       contentFrom:
-        secretKeyRef:
-          name: edge-registry
-          key: hosts.toml
+        secretKeyRef: {name: edge-registry, key: hosts.toml}
     preCommands:
-    - swapoff --all
+    - sysctl --load /etc/sysctl.d/60-inotify.conf
     postCommands:
     - echo "this machine is $(hostname)" > /etc/motd

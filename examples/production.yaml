@@ -1,5 +1,5 @@
 # A production control plane: three machines in three racks, a spare, a load balancer in front of them, and workers.
-# Replace endpoint, machines and agent.image.
+# Replace the endpoint and the machines. There are no backups until you name a recipient below.
 apiVersion: seedbed.dev/v1alpha1
 kind: ControlPlane
 metadata:
@@ -9,13 +9,13 @@ metadata:
     # With the chart's admissionPolicy.enabled, neither this object nor its namespace can be deleted while this is here.
     seedbed.dev/protected: "true"
 spec:
-  version: v1.37.1
+  preset: v0.4
+  version: v1.37.3
   # An audit log, encrypted Secrets in etcd, and what else the CIS benchmark asks for. It cannot be turned on
   # later. Back up Secret production-encryption with the CAs.
   profile: Hardened
   endpoint:
     host: api.production.example.net
-  replicas: 3
   machines:
   - name: cp-1.production.example.net
     address: 10.20.0.11
@@ -29,22 +29,20 @@ spec:
     address: 10.20.0.13
     failureDomain: rack-c
     labels: {topology.kubernetes.io/zone: rack-c}
-  # A spare. When it has to replace a lost or released machine, it gets a machine config to boot from.
+  # A spare. The delivery sets it up when it has to replace a lost machine.
   - name: cp-4.production.example.net
     address: 10.20.0.14
     failureDomain: rack-a
     labels: {topology.kubernetes.io/zone: rack-a}
   network:
     podCIDRs: [10.128.0.0/14]
-  # With agents, certificates are renewed, and new settings and releases reach machines that run, one after another.
-  agent:
-    enabled: true
-    image: registry.example.net/seedbed:0.3.0    # the operator's
-  rollout:
-    strategy: InPlace
-    onDrainTimeout: Wait    # a PodDisruptionBudget is final
+  # The workers take the pods and the traffic of load balancers.
+  taints:
+  - {key: node-role.kubernetes.io/control-plane, effect: NoSchedule}
+  excludeFromLoadBalancers: true
+  # backup:
+  #   recipients: [age1...]    # what age-keygen prints
   kubelet:
-    source: {url: {}}    # kubelets of new releases come from dl.k8s.io
     config:
       serializeImagePulls: false
       systemReserved: {cpu: 200m, memory: 512Mi}
@@ -76,10 +74,4 @@ spec:
   machines:
   - {name: w-1.production.example.net, address: 10.20.0.21, failureDomain: rack-a}
   - {name: w-2.production.example.net, address: 10.20.0.22, failureDomain: rack-b}
-  agent:
-    enabled: true
-    image: registry.example.net/seedbed:0.3.0
-  rollout:
-    strategy: InPlace
-    onDrainTimeout: Wait
 # kubectl -n clusters wait --for=condition=Ready controlplanes.seedbed.dev/production --timeout=15m

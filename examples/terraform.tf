@@ -1,7 +1,7 @@
 # Three OpenStack servers that boot from Seedbed's user data. This example has never been applied against a cloud.
 #
 # The order is the same everywhere: reserve the addresses, give them to the ControlPlane, and create the servers from its Secrets.
-# You provide the load balancer, security groups, a CNI plugin, and a seed that watches the namespace. KUBE_CONFIG_PATH names the
+# You provide the load balancer, security groups, and a seed that watches the namespace. KUBE_CONFIG_PATH names the
 # seed's kubeconfig.
 #
 # Terraform's state will contain the user data, and so the cluster's keys. Encrypt it.
@@ -64,20 +64,15 @@ resource "kubernetes_manifest" "control_plane" {
     kind       = "ControlPlane"
     metadata   = { name = local.name, namespace = local.namespace }
     spec = {
-      version  = "v1.37.1"
+      preset   = "v0.4"
+      version  = "v1.37.3"
       endpoint = { host = var.endpoint }
-      replicas = length(local.machines)
       machines = [for name in local.machines : {
-        name       = name
-        address    = openstack_networking_port_v2.machine[name].all_fixed_ips[0]
-        resolvConf = "/run/systemd/resolve/resolv.conf"
+        name    = name
+        address = openstack_networking_port_v2.machine[name].all_fixed_ips[0]
       }]
-      network = { podCIDRs = ["10.244.0.0/16"] }
-      agent   = { enabled = true }
-      rollout = { strategy = "InPlace" }
-      kubelet = { source = { url = {} } }
       machineConfig = {
-        installation    = {}
+        format          = "CloudConfig"
         sizeBudgetBytes = 49000 # OpenStack takes 64 KiB of base64.
       }
     }

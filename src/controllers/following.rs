@@ -107,9 +107,9 @@ pub async fn workers(
         .map_err(|error| format!("reading the NodePools: {}", reason(&error)))?;
     let pools = listed.items.into_iter().filter_map(|pool| pool.object.ok());
     let pools: Vec<_> = pools
-        .filter(|pool| {
-            pool.spec.control_plane_ref.name == object.name_any() && pool.spec.has_agent()
-        })
+        .filter(|pool| pool.spec.control_plane_ref.name == object.name_any())
+        .map(|pool| pool.following(&object.spec))
+        .filter(|pool| pool.spec.has_agent())
         .collect();
     let wanted = hash(object);
     let awaited = pools.iter().find_map(|pool| {

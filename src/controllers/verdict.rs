@@ -97,9 +97,10 @@ impl Diagnosed for ControlPlane {
             .known_pools
             .of(&self.namespace().unwrap_or_default(), &self.name_any());
         let pools = pools.iter().filter_map(|pool| pool.object.as_deref().ok());
+        let pools = Vec::from_iter(pools.map(|pool| pool.following(&self.spec)));
         let view = View::new(self, Ok(etcd.cloned()), context.clock.now());
         let (probes, flags) = (Probes::default(), Flags::default());
-        let report = Report::of(&Facts::new(&view, pools, &probes, &flags));
+        let report = Report::of(&Facts::new(&view, &pools, &probes, &flags));
         (report.health, report.findings)
     }
 }

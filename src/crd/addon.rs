@@ -31,6 +31,9 @@ pub struct Addon {
     /// another tool. Default OnChange.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policy: Option<AddonPolicy>,
+    /// Do not apply it. With only a name, this leaves out an addon of the preset. Default false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disabled: Option<bool>,
 }
 
 /// An addon whose manifests Seedbed renders.

@@ -73,12 +73,14 @@ use super::{
     validation = rules::kubernetes_version_step()
 )]
 #[x_kube(
-    validation = rules::within_inventory("replicas"),
+    validation = rules::replicas_within_inventory(),
     validation = rules::endpoint_required(),
     validation = rules::machines_outside_ranges(),
     validation = rules::endpoint_outside_ranges(),
     validation = rules::machines_of_service_family(),
-    validation = rules::one_way("network.podCIDRs", "[]"),
+    validation = rules::preset_range_fits(),
+    validation = rules::one_way_preset(),
+    validation = rules::one_way_pod_ranges(),
     validation = rules::one_way("network.serviceCIDRs", "['10.96.0.0/12']"),
     validation = rules::one_way("network.dnsDomain", "'cluster.local'"),
     validation = rules::one_way("etcd.dataDir", "'/var/lib/etcd'"),
@@ -90,10 +92,22 @@ use super::{
     validation = rules::encryption_stays(),
     validation = rules::one_way_etcd_prefix(),
     validation = rules::backup_of_stacked_etcd(),
-    validation = rules::agent_for_in_place()
+    validation = rules::store_or_preset(),
+    validation = rules::preset_agent_keeps_port(),
+    validation = rules::agent_or_preset_for_in_place()
 )]
-#[serde(rename_all = "camelCase")]
+// The derived functions are only called by those in `preset.rs`.
+#[serde(rename_all = "camelCase", remote = "Self")]
+#[schemars(!remote)]
 pub struct ControlPlaneSpec {
+    /// Defaults for a complete cluster on plain servers, which its NodePools follow. Fields that you set win, and `seedbed render`
+    /// shows the result. Chosen at creation; it can only be raised. Default none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub preset: Option<super::Preset>,
+    /// Which fields come from the preset.
+    #[serde(skip)]
+    #[doc(hidden)]
+    pub supplied: super::Supplied,
     /// Exact Kubernetes version, such as `v1.37.1`. Any later one is an upgrade, which goes through the minor versions in
     /// between. It can go back to any patch version of its minor.
     #[schemars(length(min = 1, max = 32))]
@@ -108,7 +122,8 @@ pub struct ControlPlaneSpec {
     /// `controlPlaneEndpoint`). Optional if the inventory has only one machine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<Endpoint>,
-    /// Number of machines that serve: 1, 3, 5 or 7.
+    /// Number of machines that serve: 1, 3, 5 or 7. Required without a preset, whose default is 3.
+    #[serde(default = "unset", skip_serializing_if = "is_unset")]
     #[schemars(range(min = 1, max = 7))]
     #[x_kube(validation = rules::odd_count("replicas"))]
     pub replicas: i32,
@@ -143,6 +158,7 @@ pub struct ControlPlaneSpec {
     #[serde(default, rename = "coreDNS", skip_serializing_if = "Option::is_none")]
     pub core_dns: Option<CoreDns>,
     /// Manifests for the workload cluster, such as its network plugin, applied in order. Their objects are never deleted.
+    /// A preset adds `network`, `policies` and `metrics`, unless an entry has that name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
@@ -164,7 +180,7 @@ pub struct ControlPlaneSpec {
     #[schemars(length(max = 64))]
     pub patches: Option<Vec<Patch>>,
     /// Certificates and keys. To use your own CAs, create the Secrets `<name>-ca`, `<name>-etcd`, `<name>-proxy` and
-    /// `<name>-sa` before the ControlPlane. Further CAs after the first certificate of a `tls.crt` are trusted, too.
+    /// `<name>-sa`, and list them in `provided`. Further CAs after the first certificate of a `tls.crt` are trusted, too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificates: Option<Certificates>,
     /// Encryption at rest.
@@ -202,6 +218,15 @@ pub struct ControlPlaneSpec {
     /// Pause reconciliation of this object. Everything that exists stays. Default false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused: Option<bool>,
+}
+
+/// Not 0, which people do write, and which `resolve` has to name as their mistake.
+fn unset() -> i32 {
+    i32::MIN + 1
+}
+
+pub(super) fn is_unset(replicas: &i32) -> bool {
+    *replicas == unset()
 }
 
 /// Host and port of an API.
@@ -276,6 +301,12 @@ impl ControlPlaneSpec {
             .as_ref()
             .and_then(|rollout| rollout.on_drain_timeout)
             .unwrap_or_default()
+    }
+
+    /// The entries of `addons` that are not disabled.
+    pub fn enabled_addons(&self) -> impl Iterator<Item = &Addon> + Clone {
+        let addons = self.addons.iter().flatten();
+        addons.filter(|addon| addon.disabled != Some(true))
     }
 
     /// Whether etcd runs on the control plane's own machines.

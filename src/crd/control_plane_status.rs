@@ -65,7 +65,7 @@ pub struct ControlPlaneStatus {
     pub self_hosted: Option<bool>,
     /// One row per addon.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 32))]
+    #[schemars(length(max = 64))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub addons: Vec<AddonStatus>,
     /// The endpoint at which the seed itself has last reached the cluster, as `host:port`. Absent: it may have no route there.

@@ -72,6 +72,7 @@ use super::{
 )]
 #[x_kube(
     validation = rules::within_inventory("size"),
+    validation = rules::some_store(),
     validation = rules::one_way("dataDir", "'/var/lib/etcd'"),
     validation = rules::one_way("certificates.keyAlgorithm", "'ECDSA-P256'"),
     validation = rules::one_way("certificates.directory", "'/etc/kubernetes/pki'"),

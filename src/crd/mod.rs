@@ -1,7 +1,7 @@
-//! The API `seedbed.dev/v1alpha1`: types only.
+//! The API `seedbed.dev/v1alpha1`.
 //!
-//! Answers what a user may write and what status says. Never holds behaviour: defaults are applied
-//! by `seedbed::resolve`, not here and not in the schema, so that a later default reaches
+//! Answers what a user may write and what status says. Its only behaviour is to expand presets, which are frozen.
+//! Other defaults are applied by `seedbed::resolve`, not here and not in the schema, so that a later default reaches
 //! old objects. A new field goes into its kind, then `resolve`, then the one consumer, then
 //! `UPDATE=1 cargo test --test offline crds`.
 
@@ -10,6 +10,10 @@ mod agent;
 mod backup;
 mod check;
 pub mod common;
+#[allow(
+    dead_code,
+    reason = "KubeSchema copies `remote` to helper types, which never call what it derives"
+)]
 pub mod control_plane;
 pub mod control_plane_status;
 pub mod etcd_cluster;
@@ -20,7 +24,13 @@ mod free_form;
 mod health;
 mod kubelet;
 pub mod machine_config;
+#[allow(
+    dead_code,
+    reason = "KubeSchema copies `remote` to helper types, which never call what it derives"
+)]
 pub mod node_pool;
+#[doc(hidden)]
+pub mod preset;
 mod reach;
 pub mod rollout;
 mod rotation;
@@ -47,6 +57,7 @@ use kube::CustomResourceExt;
 pub use kubelet::{KubeletImage, KubeletSource, KubeletUrl, ManualKubelet, NodeKubelet};
 pub use machine_config::*;
 pub use node_pool::*;
+pub use preset::{Preset, Supplied};
 pub use reach::{
     Download, FollowingStatus, Installation, NodeLocal, PublishedEndpoint, Ssh, VirtualIp,
     VirtualIpStatus,

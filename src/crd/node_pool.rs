@@ -71,8 +71,14 @@ use super::{
     validation = rules::agents_of_listed_pool(),
     validation = rules::agent_for_in_place()
 )]
-#[serde(rename_all = "camelCase")]
+// The derived functions are only called by those in `preset.rs`.
+#[serde(rename_all = "camelCase", remote = "Self")]
+#[schemars(!remote)]
 pub struct NodePoolSpec {
+    /// Which fields come from the preset of its ControlPlane.
+    #[serde(skip)]
+    #[doc(hidden)]
+    pub supplied: super::Supplied,
     /// The ControlPlane to join. Immutable.
     #[x_kube(validation = rules::immutable("controlPlaneRef"))]
     pub control_plane_ref: LocalObjectReference,

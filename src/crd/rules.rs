@@ -11,6 +11,7 @@ mod agent;
 mod backup;
 mod change;
 mod network;
+mod preset;
 mod rollout;
 mod volumes;
 
@@ -18,6 +19,7 @@ pub use agent::*;
 pub use backup::*;
 pub use change::*;
 pub use network::*;
+pub(crate) use preset::*;
 pub use rollout::*;
 pub use volumes::*;
 
@@ -340,8 +342,8 @@ pub fn one_content() -> Rule {
 
 pub fn one_addon_source() -> Rule {
     rule(
-        "[has(self.builtin), has(self.content), has(self.contentFrom)].exists_one(x, x)",
-        "builtin, content or contentFrom must be given, and only one of them; keep one",
+        "(has(self.disabled) && self.disabled && self.name in ['network', 'policies', 'metrics']) || [has(self.builtin), has(self.content), has(self.contentFrom)].exists_one(x, x)",
+        "builtin, content or contentFrom must be given, and only one of them; keep one, or disable an addon of the preset: network, policies or metrics",
     )
 }
 

@@ -53,5 +53,8 @@ fn list(site: &Site, flannel: &str, others: &[(&str, &str)]) -> Result<()> {
             .iter()
             .map(|(name, version)| entry(name, name, version)),
     );
+    addons.extend(
+        ["policies", "metrics"].map(|of_preset| json!({"name": of_preset, "disabled": true})),
+    );
     edit(site, &json!({"addons": addons}))
 }

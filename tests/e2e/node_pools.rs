@@ -13,7 +13,7 @@ use testbed::wait::block_until;
 use crate::minimal;
 use crate::stage::{MACHINES_LIMIT, MachineStage, SEED_LIMIT};
 
-/// Applies a pool whose machines have the network plugin of `examples/ha.yaml`.
+/// Applies a pool whose machines have the network plugin of `tests/testbed/assets/demo.yaml`.
 pub fn pool(stage: &MachineStage, cluster: &str, name: &str, spec: Value) -> Result<()> {
     let mut object = example::control_plane(cluster)?;
     let mut spec = spec;

@@ -224,7 +224,7 @@ impl MachineStage {
     }
 }
 
-/// `examples/ha.yaml` under another name. Its API servers also log the operator's requests.
+/// `tests/testbed/assets/demo.yaml` under another name. Its API servers also log the operator's requests.
 pub fn manifest(name: &str) -> Result<Value> {
     const POLICY: &str = "/etc/kubernetes/audit-policy.json";
     let mut object = example::control_plane(name)?;

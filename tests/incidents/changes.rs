@@ -11,7 +11,7 @@ const CALL_THE_SERVICE: &str = "touch calling; (while [ -e calling ] && [ $((n +
 
 pub fn new_argument(cluster: &Cluster) -> Result<()> {
     cluster.on(4, CALL_THE_SERVICE)?;
-    let edit = r"sed -i '/event-ttl/d; s/^    extraArgs:$/&\n    - {name: event-ttl, value: '$RANDOM'm}/' cluster.yaml";
+    let edit = r"sed -i '/event-ttl/d; s/^  addons:/  apiServer: {extraArgs: [{name: event-ttl, value: '$RANDOM'm}]}\n&/' cluster.yaml";
     cluster.without_failed_calls(|| {
         cluster
             .run(&format!("{edit} && time seedbed up"))

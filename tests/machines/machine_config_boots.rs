@@ -20,7 +20,7 @@ const MARKER: &str = "/run/cluster-api/bootstrap-success.complete";
 
 /// Renders a machine with this `spec.machineConfig`, and returns its user data.
 fn rendered(folder: &Path, machine_config: &str) -> Result<Vec<u8>> {
-    let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/single.yaml");
+    let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/support/manifests/single.yaml");
     let extra = format!(
         "spec:\n  kubelet: {{config: {{cgroupDriver: cgroupfs, failCgroupV1: false, \
          failSwapOn: false}}}}\n  machineConfig:\n{machine_config}"

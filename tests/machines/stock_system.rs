@@ -60,7 +60,6 @@ const PATIENCE: &str = "  patches:
 ";
 const LEASE: &str = "{name: leader-elect-lease-duration, value: 90s}, \
     {name: leader-elect-renew-deadline, value: 80s}, {name: leader-elect-retry-period, value: 10s}";
-const POLICIES: &str = "network-policies, version: ";
 
 #[test]
 fn a_cluster_comes_up_and_survives_a_power_cut() {
@@ -123,17 +122,20 @@ fn init(vm: &Vm, flags: &str) -> Result<()> {
             "seedbed init {SERVER} --kubernetes-version v{version} --without metrics-server {flags}"
         ),
     )?;
-    let fitted = |line: &str| match line.split_once(": {version: ") {
-        Some((field, version)) => {
-            let mut download = vm.installation[field.trim()].clone();
-            download["version"] = version.trim_end_matches('}').into();
-            format!("{field}: {download}\n")
+    let programs = ["containerd", "runc", "cniPlugins"]
+        .map(|program| format!("\n      {program}: {}", vm.installation[program]));
+    let policies = json!({"name": "policies", "builtin": {"name": "network-policies", "version": NETWORK_POLICIES.version}});
+    let fitted = |line: &str| match line {
+        "  addons:" => {
+            let (patience, programs) = (PATIENCE.replace("LEASE", LEASE), programs.concat());
+            let policies = if manifest.contains("name: policies") {
+                String::new()
+            } else {
+                format!("  - {policies}\n")
+            };
+            format!("{patience}  machineConfig:\n    installation:{programs}\n{line}\n{policies}")
         }
-        None if line == "  addons:" => format!("{}{line}\n", PATIENCE.replace("LEASE", LEASE)),
-        None if let Some((start, _)) = line.split_once(POLICIES) => {
-            format!("{start}{POLICIES}{}}}}}\n", NETWORK_POLICIES.version)
-        }
-        None => format!("{line}\n"),
+        _ => format!("{line}\n"),
     };
     let mut write = vm.laptop(r#"echo "$0" >cluster.yaml"#);
     progress::output(write.arg(manifest.lines().map(fitted).collect::<String>())).map(drop)

@@ -3,6 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
+/// One machine, without a preset or an agent.
+const SINGLE: &str = "../tests/support/manifests/single.yaml";
+/// The same with three machines.
+const THREE: &str = "../tests/testbed/assets/demo.yaml";
+
 fn example(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("examples")
@@ -44,7 +49,7 @@ fn change(name: &str, from: &str, to: &str) -> String {
     said
 }
 
-/// A text in `ha.yaml`, and the same with another argument for the API servers.
+/// A text in [`THREE`], and the same with another argument for the API servers.
 const ARGUMENT: [&str; 2] = [
     "  kubelet:\n    config:",
     "  apiServer:\n    extraArgs: [{name: v, value: \"4\"}]\n  kubelet:\n    config:",
@@ -53,9 +58,8 @@ const ARGUMENT: [&str; 2] = [
 /// docs/configuration.md shows what the program prints.
 #[test]
 fn the_documents_show_what_is_printed() {
-    let [kubelet, _] = ARGUMENT;
     let argument = "  apiServer:\n    extraArgs: [{name: audit-log-maxage, value: \"30\"}]\n";
-    let printed = change("ha.yaml", kubelet, &format!("{argument}{kubelet}"));
+    let printed = change("ha.yaml", "spec:\n", &format!("spec:\n{argument}"));
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/configuration.md");
     let page = std::fs::read_to_string(page).expect("docs/configuration.md");
     assert!(
@@ -99,14 +103,14 @@ fn another_format_of_the_user_data_is_a_difference() {
     let ignition = "spec:\n  machineConfig: {format: Ignition}\n";
     assert_eq!(
         change("minimal.yaml", "spec:\n", ignition),
-        "ControlPlane minimal: the format of the user data changes from CloudConfig to Ignition\n\
+        "ControlPlane minimal: the format of the user data changes from Script to Ignition\n\
          No machine has to boot again.\n"
     );
 }
 
 #[test]
 fn the_same_change_of_all_machines_is_shown_once() {
-    let said = change("ha.yaml", ARGUMENT[0], ARGUMENT[1]);
+    let said = change(THREE, ARGUMENT[0], ARGUMENT[1]);
     let start = "diff ControlPlane demo: cp-1, cp-2, cp-3\n\
                  --- /etc/kubernetes/manifests/kube-apiserver.yaml\n\
                  +++ /etc/kubernetes/manifests/kube-apiserver.yaml\n@@ ";
@@ -124,7 +128,7 @@ fn the_same_change_of_all_machines_is_shown_once() {
 #[test]
 fn certificates_say_what_they_are_for_and_keys_are_masked() {
     let said = change(
-        "single.yaml",
+        SINGLE,
         "spec:\n",
         "spec:\n  apiServer: {certSANs: [api.example.net]}\n",
     );
@@ -134,7 +138,7 @@ fn certificates_say_what_they_are_for_and_keys_are_masked() {
     assert!(said.contains(key), "{said}");
     // Certificates are recognized in kubeconfigs, too, which hold them as base64.
     let said = change(
-        "single.yaml",
+        SINGLE,
         "spec:\n",
         "spec:\n  endpoint: {host: api.example.net}\n",
     );
@@ -148,16 +152,16 @@ fn the_content_of_secrets_is_never_shown() {
     let file = "/etc/containerd/certs.d/registry.example.net/hosts.toml";
     let expected = format!(
         "diff ControlPlane edge: edge-1\n--- {file}\n+++ {file}\n@@ -1 +1 @@\n-<masked>\n\
-         +<masked, changed>\nTo boot again from new user data: edge-1 (ControlPlane edge)\n"
+         +<masked, changed>\nChanged by their agents while they run: edge-1 (ControlPlane edge)\n\
+         No machine has to boot again.\n"
     );
     assert_eq!(said, expected);
     // Content of a ConfigMap is shown, but characters that could deceive a terminal are replaced.
-    let said = change(
-        "files.yaml",
-        "\"cniVersion\": \"1.0.0\"",
-        "\"\u{202e}\": \"1\"",
+    let said = change("files.yaml", "= 1024", "= \u{202e}1");
+    assert!(
+        said.contains("\n+fs.inotify.max_user_instances = \u{fffd}1"),
+        "{said}"
     );
-    assert!(said.contains("\n+  \"\u{fffd}\": \"1\","), "{said}");
     let key = "content: \"-----BEGIN PRIVATE KEY-----\\nMC4CAQ\"";
     let said = change(
         "files.yaml",
@@ -181,7 +185,7 @@ fn what_sops_has_encrypted_is_not_read() {
         "---\napiVersion: v1\nkind: Secret\nmetadata: {{name: other}}\n\
          data: {{key: \"ENC[AES256_GCM,data:eA==,type:str]\"}}\n{sops}"
     );
-    let old = example("single.yaml");
+    let old = example(SINGLE);
     let text = std::fs::read_to_string(&old).expect("example");
     std::fs::write(&new, text + &other).expect("manifest");
     assert_eq!(compared(&[&old], &[&new]), (0, String::new()));
@@ -202,7 +206,7 @@ fn what_sops_has_encrypted_is_not_read() {
 #[test]
 fn an_addon_needs_no_boot() {
     let patch = "spec:\n  patches: [{target: corednsdeployment, patch: \"spec: {replicas: 3}\"}]\n";
-    let said = change("single.yaml", "spec:\n", patch);
+    let said = change(SINGLE, "spec:\n", patch);
     let start = "diff ControlPlane lab: Deployment kube-system/coredns of the new cluster\n";
     assert!(said.starts_with(start), "{said}");
     assert!(
@@ -224,12 +228,9 @@ fn machines_that_come_and_go_are_named() {
         said.contains("\n+    - --etcd-servers=https://198.18.0.41:2379\n"),
         "{said}"
     );
-    let last = "To boot again from new user data: cp-1, cp-2, cp-3 (ControlPlane apis)";
-    assert_eq!(
-        said.lines().last(),
-        Some(last),
-        "the founding is not compared"
-    );
+    let end =
+        "while they run: cp-1, cp-2, cp-3 (ControlPlane apis)\nNo machine has to boot again.\n";
+    assert!(said.ends_with(end), "the founding is not compared: {said}");
 }
 
 #[test]
@@ -238,18 +239,18 @@ fn a_control_plane_reaches_the_workers_of_its_pools() {
     let (old, pools) = (example("ha.yaml"), example("workers.yaml"));
     let new = folder.path().join("new.yaml");
     let text = std::fs::read_to_string(&old).expect("example");
-    let text = text.replace("failSwapOn: false", "failSwapOn: false\n      maxPods: 200");
+    let text = text + "  kubelet: {config: {maxPods: 200}}\n";
     std::fs::write(&new, text).expect("manifest");
     let (code, said) = compared(&[&old, &pools], &[&new, &pools]);
     assert_eq!(code, 1);
     assert!(!said.contains("token"), "{said}");
     assert!(
-        said.contains("diff NodePool web: w-11, w-12, w-13\n"),
+        said.contains("diff NodePool web: w-1, w-2, w-3\n"),
         "{said}"
     );
-    let last = "To boot again from new user data: cp-1, cp-2, cp-3 (ControlPlane demo); \
-                w-11, w-12, w-13 (NodePool web); burst (NodePool burst)";
-    assert_eq!(said.lines().last(), Some(last));
+    let end = "while they run: cp-1, cp-2, cp-3 (ControlPlane prod); w-1, w-2, w-3 (NodePool web)\n\
+               To boot again from new user data: burst (NodePool burst)\n";
+    assert!(said.ends_with(end), "{said}");
     // Only one side has the pools.
     let (_, said) = compared(&[&old, &pools], &[&old]);
     assert_eq!(
@@ -258,7 +259,7 @@ fn a_control_plane_reaches_the_workers_of_its_pools() {
     );
     let (_, said) = compared(&[&old], &[&old, &pools]);
     assert!(
-        said.contains("NodePool web is new, with machines w-11, w-12, w-13\n"),
+        said.contains("NodePool web is new, with machines w-1, w-2, w-3\n"),
         "{said}"
     );
 }
@@ -266,7 +267,7 @@ fn a_control_plane_reaches_the_workers_of_its_pools() {
 #[test]
 fn an_error_is_no_difference() {
     let folder = tempfile::tempdir().expect("folder");
-    let old = example("single.yaml");
+    let old = example(SINGLE);
     let wrong = folder.path().join("wrong.yaml");
     let text = std::fs::read_to_string(&old).expect("example");
     std::fs::write(&wrong, text.replace("replicas: 1", "replicas: 2")).expect("manifest");

@@ -325,7 +325,7 @@ fn chart_values_of_documents_exist() {
         for line in lines.iter().filter(|line| line.contains("charts/seedbed")) {
             let words = words(line);
             for pair in words.windows(2).filter(|pair| pair[0] == "--set") {
-                let key = pair[1].split('=').next().unwrap_or_default();
+                let key = pair[1].split(['=', '[']).next().unwrap_or_default();
                 let pointer = format!("/{}", key.replace('.', "/"));
                 assert!(
                     values.pointer(&pointer).is_some(),

@@ -17,6 +17,18 @@ fn documents(name: &str) -> Vec<Value> {
     serde_saphyr::from_multiple(&text).unwrap()
 }
 
+/// An object as the operator resolves it, which first fills in its own image.
+pub fn in_a_seed<T: serde::de::DeserializeOwned>(document: &Value) -> T {
+    let mut document = document.clone();
+    let spec = &mut document["spec"];
+    if (spec.get("agent").is_some() || spec.get("preset").is_some())
+        && spec["agent"]["image"].is_null()
+    {
+        spec["agent"]["image"] = "registry.example.net/seedbed:own".into();
+    }
+    serde_json::from_value(document).unwrap()
+}
+
 /// The Secrets and ConfigMaps of the same file.
 fn inputs(documents: &[Value]) -> Inputs {
     let mut inputs = Inputs::default();
@@ -61,12 +73,23 @@ fn every_example_resolves() {
                 .filter(|reference| !inputs.contents.contains_key(reference))
                 .collect();
             assert!(unread.is_empty(), "{name} lacks {unread:?}");
-            let resolved =
-                resolve(&object, &inputs).unwrap_or_else(|problems| panic!("{name}: {problems:?}"));
+            let resolved = resolve(&in_a_seed(document), &inputs)
+                .unwrap_or_else(|problems| panic!("{name}: {problems:?}"));
             // The types drop unknown fields, so a misspelt one would be missing here.
             let spec = serde_json::to_value(&object.spec).unwrap();
             assert_eq!(spec, document["spec"], "{name}");
             assert!(!resolved.defaults.is_empty());
+            // Otherwise no plain server gets a kubelet, or no Node gets Ready.
+            let installs = object
+                .spec
+                .machine_config
+                .as_ref()
+                .is_some_and(|it| it.installation.is_some());
+            let mut addons = object.spec.enabled_addons();
+            assert!(
+                installs && addons.any(|addon| addon.name == "network"),
+                "{name}"
+            );
             found += 1;
         }
         assert_eq!(
@@ -97,7 +120,7 @@ fn etcd_clusters(name: &str, found: &[Value]) {
             let object: EtcdCluster = serde_json::from_value(document.clone()).unwrap();
             let spec = serde_json::to_value(&object.spec).unwrap();
             assert_eq!(spec, document["spec"], "{name}");
-            etcd_cluster::resolve(&object, &ReferencedData::default())
+            etcd_cluster::resolve(&in_a_seed(document), &ReferencedData::default())
                 .unwrap_or_else(|problems| panic!("{name}: {problems:?}"));
             object
         })
@@ -121,7 +144,7 @@ fn pools(name: &str, found: &[Value]) -> usize {
         .find(|document| document["kind"] == "ControlPlane")
         .cloned();
     let control_plane: ControlPlane =
-        serde_json::from_value(own.unwrap_or_else(|| documents("ha.yaml").remove(0))).unwrap();
+        in_a_seed(&own.unwrap_or_else(|| documents("ha.yaml").remove(0)));
     let mut pools = 0;
     for document in found
         .iter()
@@ -134,7 +157,7 @@ fn pools(name: &str, found: &[Value]) -> usize {
             control_plane: Some(&control_plane),
             ..node_pool::Inputs::default()
         };
-        node_pool::resolve(&object, &inputs)
+        node_pool::resolve(&object.following(&control_plane.spec), &inputs)
             .unwrap_or_else(|problems| panic!("{name}: {problems:?}"));
         pools = 1;
     }

@@ -185,7 +185,19 @@ fn every_example_renders_twice_to_the_same_bytes() {
 fn assert_tree_is_in_user_data(machine: &Path, user_data: &[u8]) {
     let mut tree = tree(machine);
     tree.retain(|_, (_, bytes)| bytes.is_some());
-    for entry in user_data::parse(user_data).write_files {
+    let entries = match str::from_utf8(user_data) {
+        Ok(script) if script.starts_with("#!") => {
+            // A script may write these although they are no part of the machine's desired state.
+            let of_boot = ["/etc/hostname", "/etc/seedbed/boot-revision"];
+            let mut entries = user_data::of_script(script);
+            entries.retain(|entry| {
+                tree.contains_key(&entry.path[1..]) || !of_boot.contains(&&*entry.path)
+            });
+            entries
+        }
+        _ => user_data::parse(user_data).write_files,
+    };
+    for entry in entries {
         let (mode, bytes) = tree
             .remove(entry.path.trim_start_matches('/'))
             .expect("written");
@@ -281,7 +293,7 @@ fn standard_input_is_read() {
         .stdout(Stdio::null())
         .spawn()
         .expect("seedbed runs");
-    let text = std::fs::read(example("single.yaml")).expect("example");
+    let text = std::fs::read(manifest("single.yaml")).expect("example");
     child
         .stdin
         .take()

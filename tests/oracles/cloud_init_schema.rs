@@ -57,7 +57,19 @@ fn cloud_init_takes_the_user_data_of_every_example() {
             continue;
         }
         let folder = tempfile::tempdir().unwrap();
-        let output = folder.path().join("rendered");
+        let (example, output) = (
+            folder.path().join("example.yaml"),
+            folder.path().join("rendered"),
+        );
+        let mut objects: Vec<serde_json::Value> = serde_saphyr::from_multiple(&text).unwrap();
+        for object in objects
+            .iter_mut()
+            .filter(|object| object.get("spec").is_some())
+        {
+            object["spec"]["machineConfig"]["format"] = "CloudConfig".into();
+        }
+        let objects = objects.iter().map(|object| format!("---\n{object}\n"));
+        std::fs::write(&example, String::from_iter(objects)).unwrap();
         let mut render = Command::new(env!("CARGO_BIN_EXE_seedbed"));
         render
             .args(["render", "-f"])

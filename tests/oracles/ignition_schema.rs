@@ -124,7 +124,7 @@ fn the_parser_would_complain() {
 
 #[test]
 fn machines_of_every_kind_are_accepted_and_small() {
-    for example in ["single.yaml", "ha.yaml", "production.yaml"] {
+    for example in ["minimal.yaml", "ha.yaml", "production.yaml"] {
         let folder = tempfile::tempdir().expect("folder");
         let file = Path::new(env!("CARGO_MANIFEST_DIR"))
             .join("examples")

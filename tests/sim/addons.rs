@@ -1,5 +1,6 @@
 //! The built-in addons: what `init` prints, when they are applied, and what `status` says of them.
 
+use seedbed::crd::ControlPlane;
 use serde_json::json;
 
 use crate::golden::check_text;
@@ -14,6 +15,18 @@ async fn init(user: &mut User, flags: &str) -> String {
         .await;
     user.save(&manifest);
     manifest
+}
+
+/// Which of [`ADDONS`] a manifest has, with those of its preset.
+fn addons(manifest: &str) -> [bool; 3] {
+    let object: ControlPlane = serde_saphyr::from_str(manifest).unwrap();
+    let enabled = Vec::from_iter(
+        object
+            .spec
+            .enabled_addons()
+            .filter_map(|it| it.builtin.as_ref()),
+    );
+    ADDONS.map(|name| enabled.iter().any(|builtin| builtin.name.as_str() == name))
 }
 
 /// `build/check-defaults.sh` reads this file.
@@ -36,9 +49,13 @@ fn init_prints_the_addons_that_can_work() {
             ("", [true; 3]),
         ] {
             let manifest = init(user, flags).await;
-            assert_eq!(ADDONS.map(|it| manifest.contains(it)), wanted, "{flags}");
+            assert_eq!(addons(&manifest), wanted, "{flags}");
         }
         user.servers.remove_nft_queue("cp-2");
+        // Nobody has asked for the preset's addon.
+        let (passes, said) = user.tries(&format!("{UP} --check"), Answers::Yes).await;
+        assert!(passes && said.contains("lacks nft_queue"), "{said}");
+        user.sets("addons: [{name: policies, builtin: {name: network-policies, version: v1.1.3}}]");
         let (passes, said) = user.tries(UP, Answers::Yes).await;
         assert!(!passes && user.servers.deliveries() == [0; 3], "{said}");
         assert_says(&said, &["cp-2 lacks nft_queue", "--ignore modules"]);
@@ -46,7 +63,7 @@ fn init_prints_the_addons_that_can_work() {
             .await;
 
         let manifest = init(user, "").await;
-        assert_eq!(ADDONS.map(|it| manifest.contains(it)), [true, false, true]);
+        assert_eq!(addons(&manifest), [true, false, true]);
         assert_says(&user.said(), &["198.18.0.12 lacks nft_queue"]);
     });
 }
@@ -69,8 +86,8 @@ fn a_cluster_without_workers_is_open_to_load_balancers_and_is_told_of_unenforced
         user.waits(150).await;
         assert_eq!(user.finds().await, ["PoliciesNotEnforced"]);
         let advice = user.looks().await["findings"][0]["advice"].to_string();
-        let entry = &advice[advice.find('{').unwrap()..=advice.rfind('}').unwrap()];
-        user.edit("  addons:\n", &format!("  addons:\n  - {entry}\n"));
+        assert_says(&advice, &["remove the entry that disables policies"]);
+        user.edit("  addons:\n  - {name: policies, disabled: true}\n", "");
         let (passes, said) = user.tries(UP, Answers::Yes).await;
         assert!(passes && !said.contains("warning"), "{said}");
         assert_eq!(user.finds().await, [""; 0]);
@@ -91,7 +108,7 @@ fn only_an_edit_changes_an_addon() {
         assert_eq!(read(user)["spec"], earlier["spec"]);
         assert!(!user.succeeds("plan").await.contains("Seedbed knows"));
 
-        user.edit("v0.29.0", "v0.28.4");
+        user.sets("addons: [{name: network, builtin: {name: flannel, version: v0.28.4}}]");
         user.succeeds(UP).await;
         assert_says(&user.said(), &["Addon network is applied again"]);
         assert_says(&read(user).to_string(), &["flannel:v0.28.4"]);

@@ -23,9 +23,16 @@ async fn checked(user: &mut User, from: &str, to: &str) -> (bool, String) {
 /// The manifest of `init`, with the Flannel that it printed in 0.2.
 async fn init_with_a_config_map(user: &mut User) {
     user.init().await;
-    user.edit(
-        "builtin: {name: flannel, version: v0.29.0}",
-        "contentFrom: {configMapKeyRef: {name: prod-network, key: flannel.yaml}}",
+    user.sets(
+        "addons:
+  - {name: network, contentFrom: {configMapKeyRef: {name: prod-network, key: flannel.yaml}}}
+  - {name: policies, builtin: {name: network-policies, version: v1.1.3}}
+  - {name: metrics, builtin: {name: metrics-server, version: v0.9.2}}
+  network: {podCIDRs: [10.244.0.0/16]}
+  encryption: {enabled: true}
+  kubelet:
+    config:
+      serverTLSBootstrap: true",
     );
     let earlier = include_str!("../formats/4/cluster.yaml");
     let config_map = &earlier[earlier.find("---\n# The network plugin.").unwrap()..];
@@ -87,6 +94,45 @@ fn up_refuses_what_cannot_work() {
     });
 }
 
+/// A cluster keeps its first CA for life.
+#[test]
+fn up_founds_nothing_while_a_ca_is_out_of_its_reach() {
+    with_user(async |user| {
+        user.init().await;
+        let before = |document: &str| format!("---\n{document}\n---\n");
+        for (to, source) in [
+            (
+                "{apiVersion: v1, kind: Secret, metadata: {name: prod-ca}, sops: {}}",
+                "Secret prod-ca",
+            ),
+            (
+                "{apiVersion: external-secrets.io/v1, kind: ExternalSecret, metadata: {name: a}, spec: {target: {name: prod-etcd}}}",
+                "ExternalSecret a",
+            ),
+            (
+                "{apiVersion: bitnami.com/v1alpha1, kind: SealedSecret, metadata: {name: prod-sa}}",
+                "SealedSecret prod-sa",
+            ),
+            (
+                "{apiVersion: cert-manager.io/v1, kind: Certificate, metadata: {name: a}, spec: {secretName: prod-proxy}}",
+                "Certificate a",
+            ),
+        ] {
+            let (passes, said) = checked(user, "---\n", &before(to)).await;
+            assert!(
+                !passes && said.contains(&format!("{source} cannot be read here")),
+                "{said}"
+            );
+        }
+        let provided = "  certificates: {provided: [ClusterCA]}\n  backup:";
+        let (passes, said) = checked(user, "  backup:", provided).await;
+        assert!(
+            !passes && said.contains("there is no Secret prod-ca"),
+            "{said}"
+        );
+    });
+}
+
 #[test]
 fn up_names_what_it_skips() {
     with_user(async |user| {
@@ -133,7 +179,7 @@ fn up_names_what_it_skips() {
             ),
             (
                 "serverTLSBootstrap: true",
-                "maxPods: 9".to_owned(),
+                "serverTLSBootstrap: false".to_owned(),
                 "metrics-server refuses kubelets",
             ),
             (
@@ -148,8 +194,8 @@ fn up_names_what_it_skips() {
             ),
             ("  addons:\n", addon(CHART), "none creates namespace mesh"),
             (
-                "    machines: {}",
-                "    volume: {}".to_owned(),
+                "  backup:",
+                "  backup:\n    volume: {}".to_owned(),
                 "backups are going to fail",
             ),
         ] {

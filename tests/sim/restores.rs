@@ -224,10 +224,7 @@ fn blank_servers_get_the_build_that_restores_them() {
 fn servers_rejoin_before_they_get_another_agent() {
     with_cluster(async |user| {
         let backup = user.backs_up("old").await;
-        user.edit(
-            "  agent:\n",
-            "  agent:\n    image: registry.example.net/seedbed:next\n",
-        );
+        user.sets("agent: {image: registry.example.net/seedbed:next}");
         user.succeeds(&format!("{RESTORE} --backup {backup}")).await;
         user.waits(300).await;
         assert_eq!(user.finds().await, [""; 0], "{}", user.said());

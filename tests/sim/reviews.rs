@@ -71,7 +71,6 @@ fn slips_in_the_file_are_questioned_or_refused() {
     with_cluster(async |user| {
         let right = user.edit("name: cp-4", "name: cp-5");
         user.edit("address: 198.18.0.14", "address: 198.18.0.15");
-        user.edit("198.18.0.14", "198.18.0.15");
         let (has_worked, said) = user.tries(UP, Answers::No).await;
         assert!(!has_worked, "{said}");
         assert_says(&said, &["remove cp-4 from prod?", "nothing was done"]);

@@ -261,10 +261,12 @@ impl User {
     }
 
     pub fn adds_an_argument(&self) {
-        self.edit(
-            "    extraArgs:\n",
-            "    extraArgs:\n    - {name: event-ttl, value: 2h}\n",
-        );
+        self.sets("apiServer:\n    extraArgs:\n    - {name: event-ttl, value: 2h}");
+    }
+
+    /// Adds a field to the spec of the ControlPlane. Returns what the manifest was before.
+    pub fn sets(&self, field: &str) -> String {
+        self.edit("\n  version: ", &format!("\n  {field}\n  version: "))
     }
 
     pub async fn init(&mut self) {
@@ -316,7 +318,7 @@ impl User {
     }
 
     /// A command, which returns its output or its error.
-    fn command(&self, line: &str) -> impl Future<Output = Result<String, String>> + use<> {
+    pub fn command(&self, line: &str) -> impl Future<Output = Result<String, String>> + use<> {
         let (words, terminal) = (self.words(line), Arc::clone(&self.terminal));
         // As if it were exported. The other commands refuse the flag, or have no use for it.
         let kubeconfig = if self.world().is_own_seed {

@@ -93,7 +93,7 @@ impl Walk<'_> {
                 UP.to_owned()
             }
             2 => {
-                let before = self.user.edit("replicas: 3", "replicas: 2");
+                let before = self.user.sets("replicas: 2");
                 self.user.runs(UP).await.unwrap_err();
                 self.user.save(&before);
                 UP.to_owned()

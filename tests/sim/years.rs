@@ -20,10 +20,8 @@ fn the_backups_outlive_all_servers_that_were_there_when_they_were_taken() {
         assert!(history.len() >= 9, "{history:?}");
         for (old, new) in [(1, 5), (2, 6), (3, 7)] {
             user.edit(&format!("name: cp-{old}"), &format!("name: cp-{new}"));
-            for field in ["address", "destination"] {
-                let at = |number| format!("{field}: 198.18.0.1{number}");
-                user.edit(&at(old), &at(new));
-            }
+            let address = |number| format!("address: 198.18.0.1{number}");
+            user.edit(&address(old), &address(new));
             user.succeeds(UP).await;
             user.waits(90).await;
             let kept = backups(user, &format!("cp-{new}"));

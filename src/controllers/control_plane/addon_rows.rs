@@ -18,7 +18,7 @@ pub fn stored_rows(object: &ControlPlane) -> Vec<AddonStatus> {
             ..AddonStatus::default()
         })
     };
-    object.spec.addons.iter().flatten().map(row).collect()
+    object.spec.enabled_addons().map(row).collect()
 }
 
 /// Whether an addon with which nothing is wrong waits for the next reconcile.

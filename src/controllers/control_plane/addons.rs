@@ -48,7 +48,7 @@ pub async fn apply(published: &Published<'_>, live: &Live) -> Vec<AddonStatus> {
         .map(|row| before.get(&row.name).cloned().unwrap_or_default())
         .collect();
     let mut client = AddonClient::new(client, FIELD_MANAGER);
-    let addons = object.spec.addons.iter().flatten();
+    let addons = object.spec.enabled_addons();
     let all = async {
         for ((addon, row), attempt) in addons.zip(&mut rows).zip(&mut attempts) {
             if let Err(why) = apply_one(published, &mut client, addon, row, attempt).await {

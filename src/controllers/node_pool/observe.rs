@@ -92,8 +92,12 @@ pub async fn observe<M>(
     object: Arc<NodePool>,
     context: &ObjectContext<'_, M>,
 ) -> Result<Observed, Error> {
-    let ((control_plane, ca_pem), agents_ca, own, contents) = futures::try_join!(
-        cluster(&object, context),
+    let (control_plane, ca_pem) = cluster(&object, context).await?;
+    let object = match &control_plane {
+        Some(found) if found.spec.preset.is_some() => Arc::new(object.following(&found.spec)),
+        _ => object,
+    };
+    let (agents_ca, own, contents) = futures::try_join!(
         agents_ca(&object, context),
         own_secrets(&object, context),
         contents(&*object, references(&object.spec), context)

@@ -78,7 +78,7 @@ impl Observed {
         // Workers get none of its files, which may be large.
         inherited.machine_config = None;
         let inherited = Snapshot::new(control_plane, inherited, &ReferencedData::new());
-        let mut snapshot = Snapshot::new(object, &object.spec, &self.contents);
+        let mut snapshot = Snapshot::new(object, object.spec.expanded(), &self.contents);
         snapshot.control_plane = Some(Box::new(inherited));
         snapshot.versions = Some(PublishedVersions {
             version: pool.cluster.version.to_string(),

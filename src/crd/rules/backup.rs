@@ -4,11 +4,26 @@ use kube::core::Rule;
 
 use super::rule;
 
+pub(super) const ONE_STORE: &str = "exactly one of machines, s3 and volume must be given; keep one";
+
+/// The spec checks that there is one, because a preset may supply it.
 pub fn one_store() -> Rule {
     rule(
-        "[has(self.machines), has(self.s3), has(self.volume)].exists_one(given, given)",
-        "exactly one of machines, s3 and volume must be given; keep one",
+        "[has(self.machines), has(self.s3), has(self.volume)].filter(given, given).size() <= 1",
+        ONE_STORE,
     )
+}
+
+pub(super) fn has_store(backup: &str) -> String {
+    format!("has({backup}.machines) || has({backup}.s3) || has({backup}.volume)")
+}
+
+pub(crate) fn some_store() -> Rule {
+    rule(
+        format!("!has(self.backup) || {}", has_store("self.backup")),
+        ONE_STORE,
+    )
+    .field_path(".backup")
 }
 
 /// On the list, so that the API server does not repeat an identity that was pasted by mistake.

@@ -5,11 +5,11 @@ use kube::core::Rule;
 use super::rule;
 
 /// Deleting the object and creating it again changes nothing of the cluster that runs.
-const ANOTHER_CLUSTER: &str =
+pub(super) const ANOTHER_CLUSTER: &str =
     "Only a new, empty cluster can differ: give it another name and other machines";
 
 /// Whether an optional field is there: `has()` of each part of the path.
-fn given(who: &str, path: &str) -> String {
+pub(super) fn given(who: &str, path: &str) -> String {
     let ends = path.match_indices('.').map(|(end, _)| end);
     let parts: Vec<String> = ends
         .chain([path.len()])
@@ -20,7 +20,7 @@ fn given(who: &str, path: &str) -> String {
 
 /// A one-way field: equal to what it was, an absent one counting as its default, so that writing the
 /// default out later is no change. `default` is a CEL expression.
-fn unchanged(path: &str, default: &str) -> String {
+pub(super) fn unchanged(path: &str, default: &str) -> String {
     let (new, old) = (given("self", path), given("oldSelf", path));
     format!(
         "{new} ? ({old} ? self.{path} == oldSelf.{path} : self.{path} == {default}) : !({old}) || oldSelf.{path} == {default}"
@@ -62,7 +62,7 @@ pub fn hardened_from_the_start() -> Rule {
 pub fn encryption_stays() -> Rule {
     let on = |who: &str| {
         format!(
-            "(has({who}.encryption) && has({who}.encryption.enabled) && {who}.encryption.enabled)"
+            "(has({who}.encryption) && has({who}.encryption.enabled) ? {who}.encryption.enabled : has({who}.preset))"
         )
     };
     rule(

@@ -238,7 +238,7 @@ fn serve_registry_and_proxy(jump: &Machine) -> Result<()> {
 fn fails_once(site: &Site) -> Result<String> {
     let argument = r"\n    - {name: max-requests-inflight, value: '-1'}";
     site.run(&format!(
-        r#"sed "s/^    extraArgs:$/&{argument}/" cluster.yaml >wrong.yaml; {} >said 2>&1 & echo $! >pid"#,
+        r#"sed "s/^  addons:/  apiServer:\n    extraArgs:{argument}\n&/" cluster.yaml >wrong.yaml; {} >said 2>&1 & echo $! >pid"#,
         with_password("up -f wrong.yaml")
     ))?;
     block_until("up to name the argument", MACHINES_LIMIT, || {

@@ -38,9 +38,9 @@ fn unnoticed(
 
 /// A patch that adds an argument to those of the API servers.
 fn with_argument(site: &Site, name: &str, value: &str) -> Result<Value> {
-    let mut arguments = site.get(CONTROL_PLANE)?["spec"]["apiServer"]["extraArgs"].take();
-    let list = arguments.as_array_mut().context("no arguments")?;
-    list.push(json!({"name": name, "value": value}));
+    let stored = site.get(CONTROL_PLANE)?["spec"]["apiServer"]["extraArgs"].take();
+    let mut arguments = stored.as_array().cloned().unwrap_or_default();
+    arguments.push(json!({"name": name, "value": value}));
     Ok(json!({"apiServer": {"extraArgs": arguments}}))
 }
 

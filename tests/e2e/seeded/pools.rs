@@ -20,7 +20,7 @@ use crate::pods;
 use crate::stage::{MACHINES_LIMIT, MachineStage, SEED_LIMIT, soak, tell};
 use crate::user_data;
 
-/// Workers that their pool lists. The number in a name also determines the addresses of pods, as in `examples/ha.yaml`.
+/// Workers that their pool lists. The number in a name also determines the addresses of pods, as in `tests/testbed/assets/demo.yaml`.
 const LISTED: [(&str, Ipv4Addr); 3] = [
     ("w-11", Ipv4Addr::new(198, 18, 0, 21)),
     ("w-12", Ipv4Addr::new(198, 18, 0, 22)),

@@ -40,20 +40,10 @@ fn parse<T: DeserializeOwned + Serialize>(manifest: &Value, place: &str) -> T {
     // The types drop unknown fields, so a misspelt one would be missing here.
     let written = serde_json::to_value(&object).expect("JSON");
     assert_eq!(written["spec"], manifest["spec"], "{place}");
-    object
+    crate::examples::in_a_seed(manifest)
 }
 
 fn check(kind: &str, manifest: &Value, place: &str) {
-    // The operator fills in its own image before it resolves an object.
-    let manifest = &mut manifest.clone();
-    if let Some(agent) = manifest
-        .pointer_mut("/spec/agent")
-        .and_then(Value::as_object_mut)
-    {
-        agent
-            .entry("image")
-            .or_insert(json!("registry.example.net/seedbed:own"));
-    }
     let problems = match kind {
         "ControlPlane" => {
             let object: ControlPlane = parse(manifest, place);

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use rcgen::{CertificateSigningRequestParams, Issuer, KeyPair};
 
-use super::{changed, example, manifest, refused, rendered, tree};
+use super::{changed, manifest, refused, rendered, tree};
 
 #[test]
 fn a_change_of_one_machine_changes_its_revision_only() {
@@ -91,7 +91,7 @@ fn machines_that_are_gone_are_removed_and_new_ones_have_to_join() {
 fn cas_of_your_own_are_used_and_never_made_anew() {
     let folder = tempfile::tempdir().expect("folder");
     let (output, pki) = (folder.path().join("out"), folder.path().join("pki"));
-    rendered(&example("single.yaml"), &output, Some(&pki));
+    rendered(&manifest("single.yaml"), &output, Some(&pki));
     // Another control plane of the same name, with the CA of the first one.
     let other = folder.path().join("other");
     std::fs::create_dir_all(other.join("lab-ca")).expect("folder");
@@ -99,7 +99,7 @@ fn cas_of_your_own_are_used_and_never_made_anew() {
         std::fs::copy(pki.join("lab-ca").join(key), other.join("lab-ca").join(key)).expect("CA");
     }
     let second = folder.path().join("second");
-    rendered(&example("single.yaml"), &second, Some(&other));
+    rendered(&manifest("single.yaml"), &second, Some(&other));
     let read = |path: PathBuf| std::fs::read(path).expect("file");
     let ca = "lab-1/etc/kubernetes/pki/ca.crt";
     assert_eq!(read(output.join(ca)), read(second.join(ca)));
@@ -108,7 +108,7 @@ fn cas_of_your_own_are_used_and_never_made_anew() {
     // Machines may have booted with the CA by now, so a lost one is not replaced.
     let before = tree(&second);
     std::fs::remove_dir_all(other.join("lab-ca")).expect("remove");
-    let error = refused(&example("single.yaml"), &second, Some(&other));
+    let error = refused(&manifest("single.yaml"), &second, Some(&other));
     assert!(
         error.contains("Secret lab-ca") && error.contains("restore it"),
         "{error}"
@@ -121,7 +121,7 @@ fn cas_of_your_own_are_used_and_never_made_anew() {
 fn a_ca_without_its_key_is_waited_for_and_never_reaches_a_machine() {
     let folder = tempfile::tempdir().expect("folder");
     let (output, pki) = (folder.path().join("out"), folder.path().join("pki"));
-    rendered(&example("single.yaml"), &output, Some(&pki));
+    rendered(&manifest("single.yaml"), &output, Some(&pki));
     let read = |path: PathBuf| std::fs::read_to_string(path).expect("file");
     let certificate = read(pki.join("lab-ca/tls.crt"));
     let key = KeyPair::from_pem(&read(pki.join("lab-ca/tls.key"))).expect("a key");
@@ -132,7 +132,7 @@ fn a_ca_without_its_key_is_waited_for_and_never_reaches_a_machine() {
     std::fs::create_dir_all(&ca).expect("folder");
     std::fs::write(ca.join("tls.crt"), &certificate).expect("file");
     let second = folder.path().join("second");
-    let error = refused(&example("single.yaml"), &second, Some(&external));
+    let error = refused(&manifest("single.yaml"), &second, Some(&external));
     let words = "sign the requests in Secret lab-ca-csr";
     assert!(error.contains(words), "{error}");
     for entry in std::fs::read_dir(&requests).expect("requests") {
@@ -144,9 +144,39 @@ fn a_ca_without_its_key_is_waited_for_and_never_reaches_a_machine() {
         let name = path.with_extension("crt");
         std::fs::write(ca.join(name.file_name().expect("a name")), signed).expect("file");
     }
-    rendered(&example("single.yaml"), &second, Some(&external));
+    rendered(&manifest("single.yaml"), &second, Some(&external));
     let files = tree(&second.join("lab-1"));
     assert!(files.contains_key("etc/kubernetes/pki/ca.crt"));
     assert!(!files.contains_key("etc/kubernetes/pki/ca.key"));
     assert!(external.join("lab-kubeconfig/value").is_file());
+}
+
+#[test]
+fn a_ca_in_the_manifest_is_used_or_awaited() {
+    let folder = tempfile::tempdir().expect("folder");
+    let (first, pki) = (folder.path().join("first"), folder.path().join("pki"));
+    rendered(&manifest("single.yaml"), &first, Some(&pki));
+    let read = |path: PathBuf| std::fs::read_to_string(path).expect("file");
+    let with = |document: serde_json::Value| {
+        changed(folder.path(), &manifest("single.yaml"), |text| {
+            format!("{text}\n---\n{document}\n")
+        })
+    };
+    let (metadata, output) = (
+        serde_json::json!({"name": "lab-ca"}),
+        folder.path().join("second"),
+    );
+
+    let sealed = serde_json::json!({"apiVersion": "bitnami.com/v1alpha1", "kind": "SealedSecret", "metadata": metadata});
+    let error = refused(&with(sealed), &output, None);
+    assert!(error.contains("take the place of Secret lab-ca"), "{error}");
+
+    let [certificate, key] = ["tls.crt", "tls.key"].map(|key| read(pki.join("lab-ca").join(key)));
+    let data = serde_json::json!({"tls.crt": certificate, "tls.key": key});
+    let plain = serde_json::json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": data});
+    rendered(&with(plain), &output, None);
+    assert_eq!(
+        read(output.join("lab-1/etc/kubernetes/pki/ca.crt")),
+        certificate
+    );
 }

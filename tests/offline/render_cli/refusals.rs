@@ -31,7 +31,7 @@ fn foreign_folders_are_left_alone() {
     std::fs::write(folder.path().join("thesis.txt"), "work of years").expect("file");
     let everybody = std::fs::Permissions::from_mode(0o1777);
     std::fs::set_permissions(folder.path(), everybody.clone()).expect("mode");
-    let error = refused(&example("single.yaml"), folder.path(), None);
+    let error = refused(&manifest("single.yaml"), folder.path(), None);
     let mode = std::fs::metadata(folder.path())
         .expect("folder")
         .permissions()
@@ -44,7 +44,7 @@ fn foreign_folders_are_left_alone() {
     assert!(error.contains("was not written by render"), "{error}");
     assert_eq!(tree(folder.path()).len(), 1);
     let output = folder.path().join("out");
-    rendered(&example("single.yaml"), &output, None);
+    rendered(&manifest("single.yaml"), &output, None);
     let error = refused(&manifest("ha.yaml"), &output, None);
     assert!(
         error.contains("ControlPlane clusters/lab, not ControlPlane clusters/prod"),
@@ -54,7 +54,7 @@ fn foreign_folders_are_left_alone() {
     let record = output.join(".seedbed-render.json");
     let text = std::fs::read_to_string(&record).expect("record");
     std::fs::write(&record, text.replace("\"lab-1\"", "\"../thesis.txt\"")).expect("record");
-    let error = refused(&example("single.yaml"), &output, None);
+    let error = refused(&manifest("single.yaml"), &output, None);
     assert!(
         error.contains("record") && folder.path().join("thesis.txt").exists(),
         "{error}"
@@ -129,19 +129,19 @@ fn mistakes_are_named_with_their_field() {
         ("ha.yaml", "spec:", "spec: [", "is not YAML"),
         (
             "files.yaml",
-            "name: edge-cni\n          key",
-            "name: other\n          key",
+            "name: edge-kernel, key",
+            "name: other, key",
             "contentFrom",
         ),
         (
             "files.yaml",
-            "/etc/cni/net.d/10-bridge.conflist",
+            "/etc/sysctl.d/60-inotify.conf",
             "/etc/kubernetes/kubelet.conf",
             "is a file that Seedbed writes itself",
         ),
         (
             "files.yaml",
-            "/etc/cni/net.d/10-bridge.conflist",
+            "/etc/sysctl.d/60-inotify.conf",
             "/var/lib/etcd/member",
             "reserved",
         ),
@@ -156,12 +156,12 @@ fn mistakes_are_named_with_their_field() {
         !secret.contains("replace-me"),
         "no secret in an error: {secret}"
     );
-    let twice = changed(folder.path(), &example("single.yaml"), |text| {
+    let twice = changed(folder.path(), &manifest("single.yaml"), |text| {
         format!("{text}---\n{text}")
     });
     let error = refused(&twice, &output, None);
     assert!(error.contains("two objects ControlPlane lab"), "{error}");
-    let namespaces = changed(folder.path(), &example("single.yaml"), |text| {
+    let namespaces = changed(folder.path(), &manifest("single.yaml"), |text| {
         let other = text.replace("namespace: clusters", "namespace: lab");
         format!("{text}---\n{}", other.replace("name: lab", "name: other"))
     });
@@ -235,6 +235,10 @@ fn what_breaks_a_rule_of_the_crd_is_refused() {
         (
             "addons: [{name: my cni, content: a}]",
             r#"spec.addons[0].name: is "my cni"; name must be a label value"#,
+        ),
+        (
+            "addons: [{name: metrics-server, disabled: true}]",
+            "disable an addon of the preset: network, policies or metrics",
         ),
         (
             "addons: [{name: cni}]",

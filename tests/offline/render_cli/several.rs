@@ -76,17 +76,14 @@ fn workers_get_everything_but_a_token() {
     );
     let text = read(
         &output,
-        "nodepool-web/w-11/etc/kubernetes/bootstrap-kubelet.conf",
+        "nodepool-web/w-1/etc/kubernetes/bootstrap-kubelet.conf",
     );
     assert!(text.contains(&format!("token: {placeholder}\n")), "{text}");
-    assert!(
-        text.contains("server: https://198.18.0.10:6443\n"),
-        "{text}"
-    );
+    assert!(text.contains("server: https://10.0.0.10:6443\n"), "{text}");
     let ca = "etc/kubernetes/pki/ca.crt";
     assert_eq!(
-        read(&output, &format!("nodepool-web/w-11/{ca}")),
-        read(&output, &format!("controlplane-demo/cp-1/{ca}"))
+        read(&output, &format!("nodepool-web/w-1/{ca}")),
+        read(&output, &format!("controlplane-prod/cp-1/{ca}"))
     );
     // All machines of an open pool boot from the same user data.
     assert!(output.join("nodepool-burst/burst.user-data").is_file());
@@ -97,7 +94,7 @@ fn workers_get_everything_but_a_token() {
     assert_eq!(tree(&output), before, "a second run writes the same");
     let error = refused(&example("workers.yaml"), &folder.path().join("alone"), None);
     assert!(
-        error.contains("there is no ControlPlane \"demo\"") && error.contains("another -f"),
+        error.contains("there is no ControlPlane \"prod\"") && error.contains("another -f"),
         "{error}"
     );
 }
@@ -189,10 +186,13 @@ fn an_object_that_is_added_or_removed_leaves_nothing_behind() {
     names.sort();
     assert_eq!(
         names,
-        ["controlplane-demo", "nodepool-burst", "nodepool-web", "pki"]
+        ["controlplane-prod", "nodepool-burst", "nodepool-web", "pki"]
     );
     rendered(&one, &output, None);
-    assert_eq!(tree(&output), alone);
+    let mut after = tree(&output);
+    // No key is ever deleted.
+    after.retain(|path, _| !path.starts_with("pki/prod-w-"));
+    assert_eq!(after, alone);
 }
 
 /// Earlier releases rendered one object at a time, and wrote this record.

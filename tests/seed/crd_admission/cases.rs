@@ -312,6 +312,13 @@ pub const CASES: &[Case] = &[
     case("cp", "bare", "hardened later", r#"{"spec.profile": "Hardened"}"#, "profile Hardened cannot be turned on or off"),
     case("cp", "bare", "key algorithm added", r#"{"spec.certificates": {"keyAlgorithm": "RSA-2048"}}"#, "certificates.keyAlgorithm cannot be changed"),
     case("cp", "full", "certificate folder changed", r#"{"spec.certificates.directory": "/srv/other"}"#, "certificates.directory cannot be changed"),
+    case("cp", "create", "a preset", r#"{"spec.preset": "v0.4", "spec.replicas": null, "spec.rollout": {"strategy": "InPlace"}}"#, ""),
+    case("cp", "create", "neither a preset nor replicas", r#"{"spec.replicas": null}"#, "spec.replicas & must be set unless a preset"),
+    case("cp", "create", "a preset without agents, in place", r#"{"spec.preset": "v0.4", "spec.agent": {"enabled": false}, "spec.rollout": {"strategy": "InPlace"}}"#, "spec.rollout.strategy & set agent.enabled"),
+    case("cp", "create", "a machine in the preset's range of pods", r#"{"spec.preset": "v0.4", "spec.machines.0.address": "10.244.0.11"}"#, "10.244.0.0/16 by the preset & set network.podCIDRs"),
+    case("cp", "create", "the same with another range", r#"{"spec.preset": "v0.4", "spec.machines.0.address": "10.244.0.11", "spec.network": {"podCIDRs": ["10.245.0.0/16"]}}"#, ""),
+    case("cp", "create", "an addon disabled by another name", r#"{"spec.preset": "v0.4", "spec.addons": [{"name": "metrics-server", "disabled": true}]}"#, "spec.addons[0] & network, policies or metrics"),
+    case("cp", "bare", "a preset added", r#"{"spec.preset": "v0.4"}"#, "preset cannot be added or removed"),
     // EtcdCluster.
     case("etcdc", "create", "the least", "{}", ""),
     case("etcdc", "scale", "to five", "5", ""),

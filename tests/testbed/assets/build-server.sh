@@ -28,6 +28,7 @@ echo 'ubuntu ALL=(ALL) NOPASSWD: ALL' >etc/sudoers.d/ubuntu
 mkdir -p root/.ssh home/ubuntu/.ssh
 chroot . ssh-keygen -q -t ed25519 -N '' -C testbed -f /root/.ssh/id_ed25519
 cp root/.ssh/id_ed25519.pub home/ubuntu/.ssh/authorized_keys
+chroot . chown -R ubuntu: /home/ubuntu/.ssh
 echo "* $(cat etc/ssh/ssh_host_ed25519_key.pub)" >root/.ssh/known_hosts
 printf 'Host 10.0.0.*\n  ProxyJump ubuntu@%s\n' $mirror >root/.ssh/config
 
@@ -65,7 +66,7 @@ restrict_oom_score_adj = true
 END
 
 case $(uname -m) in x86_64) arch=amd64 ;; *) arch=arm64 ;; esac
-# The second is for a manifest of an earlier build.
+# The first is for a manifest of 0.3.0, and the second for any other.
 versioned="" installation=""
 for program in containerd runc cniPlugins; do
     download="template: https://$mirror/$program, sha256: {$arch: $(sha256sum <srv/mirror/$program | head -c 64)}"
@@ -74,9 +75,23 @@ for program in containerd runc cniPlugins; do
 done
 cat >usr/local/bin/fit-to-testbed <<END
 #!/bin/sh
-# Edits a manifest of seedbed init for servers that are containers without the internet. Usage: fit-to-testbed FILE
-sed -i -e 's|^  version: .*|  version: $(srv/mirror/kubelet --version | cut -d' ' -f2)|' \\
-    -e '$versioned' -e 's|^    installation: {}|    installation:$installation|' \\
+# Edits a manifest for servers that are containers without the internet. Usage: fit-to-testbed FILE
+file=\$1
+# add FIELD LINES puts lines below a field of the ControlPlane's spec.
+add() {
+    sed '1!{/^---/q}' "\$file" | grep -q "^  \$1:" || sed -i "s|^  preset:.*|&\\\\n  \$1:|" "\$file"
+    sed -i "0,/^  \$1:/s||&\$2|" "\$file"
+}
+sed -i 's|^  version: .*|  version: $(srv/mirror/kubelet --version | cut -d' ' -f2)|' "\$file"
+if grep -q '^  preset:' "\$file"; then
+    add machineConfig '\\n    installation:$installation'
+    add kubeProxy '\\n    config: {conntrack: {maxPerCore: 0}}'
+    [ -e /sys/fs/cgroup/cgroup.controllers ] || grep -q failCgroupV1 "\$file" || add kubelet '\\n    config: {failCgroupV1: false}'
+    add kubelet '\\n    source:\\n      url: {template: https://$mirror/kubelet}'
+    grep -q 'name: policies' "\$file" || add addons '\\n  - {name: policies, disabled: true}'
+    exit
+fi
+sed -i -e '$versioned' -e 's|^    installation: {}|    installation:$installation|' \\
     -e 's|^      url: {}|      url: {template: https://$mirror/kubelet}|' \\
     -e '/name: network-policies/d' \\
     -e 's|^  addons:|  kubeProxy:\\n    config: {conntrack: {maxPerCore: 0}}\\n&|' "\$1"

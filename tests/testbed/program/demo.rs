@@ -179,7 +179,7 @@ fn show(state: &StateDir, parts: &Parts, story: &Story) -> Result<()> {
 
 /// Applies the ControlPlane, boots its machines, and waits until it is ready.
 fn main_job(installation: &Installation, story: &Story) -> Result<()> {
-    say("kubectl apply -f examples/ha.yaml, with agents");
+    say("kubectl apply -f tests/testbed/assets/demo.yaml, with agents");
     let file = installation.state.join("demo.json");
     std::fs::write(&file, story.object.to_string())?;
     let file = file.to_str().context("the path is not UTF-8")?;

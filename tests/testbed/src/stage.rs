@@ -338,7 +338,7 @@ impl Installation {
     }
 }
 
-/// The range of pods on the machine at this address, within that of `examples/ha.yaml`.
+/// The range of pods on the machine at this address, within that of `tests/testbed/assets/demo.yaml`.
 pub fn pods_of(machine: Ipv4Addr) -> Result<Ipv4Net> {
     let [first, second, _, last] = machine.octets();
     let number = last

@@ -66,7 +66,7 @@ spec:
             description: The control plane of one cluster.
             properties:
               addons:
-                description: Manifests for the workload cluster, such as its network plugin, applied in order. Their objects are never deleted.
+                description: "Manifests for the workload cluster, such as its network plugin, applied in order. Their objects are never deleted.\nA preset adds `network`, `policies` and `metrics`, unless an entry has that name."
                 items:
                   description: Manifests that the operator applies to the workload cluster. Set one of `builtin`, `content` and `contentFrom`.
                   properties:
@@ -157,6 +157,9 @@ spec:
                       x-kubernetes-validations:
                       - message: contentFrom must have secretKeyRef or configMapKeyRef, and not both; keep one
                         rule: has(self.secretKeyRef) != has(self.configMapKeyRef)
+                    disabled:
+                      description: Do not apply it. With only a name, this leaves out an addon of the preset. Default false.
+                      type: boolean
                     name:
                       description: Name in the status and in messages.
                       maxLength: 63
@@ -176,8 +179,8 @@ spec:
                   - name
                   type: object
                   x-kubernetes-validations:
-                  - message: builtin, content or contentFrom must be given, and only one of them; keep one
-                    rule: "[has(self.builtin), has(self.content), has(self.contentFrom)].exists_one(x, x)"
+                  - message: "builtin, content or contentFrom must be given, and only one of them; keep one, or disable an addon of the preset: network, policies or metrics"
+                    rule: (has(self.disabled) && self.disabled && self.name in ['network', 'policies', 'metrics']) || [has(self.builtin), has(self.content), has(self.contentFrom)].exists_one(x, x)
                 maxItems: 32
                 type: array
                 x-kubernetes-list-map-keys:
@@ -487,7 +490,7 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - message: exactly one of machines, s3 and volume must be given; keep one
-                  rule: "[has(self.machines), has(self.s3), has(self.volume)].exists_one(given, given)"
+                  rule: "[has(self.machines), has(self.s3), has(self.volume)].filter(given, given).size() <= 1"
               certificates:
                 description: "Certificates and keys. To use your own CAs, create the Secrets `<name>-ca`, `<name>-etcd`, `<name>-proxy` and\n`<name>-sa`, and list them in `provided`. Further CAs after the first certificate of a `tls.crt` are trusted, too."
                 properties:
@@ -1743,6 +1746,12 @@ spec:
               paused:
                 description: Pause reconciliation of this object. Everything that exists stays. Default false.
                 type: boolean
+              preset:
+                description: "Defaults for a complete cluster on plain servers, which its NodePools follow. Fields that you set win, and `seedbed render`\nshows the result. Chosen at creation; it can only be raised. Default none."
+                enum:
+                - v0.4
+                - null
+                type: string
               profile:
                 description: "Kubeadm: every file as kubeadm writes it. Standard: least-privilege files, no profiling, certificates that are\nrenewed without a restart, and API servers that end without a failed request. Hardened: what the CIS benchmark asks\nfor, and encrypted Secrets in etcd; cannot be turned on or off later. Default Standard."
                 enum:
@@ -1752,7 +1761,7 @@ spec:
                 - null
                 type: string
               replicas:
-                description: "Number of machines that serve: 1, 3, 5 or 7."
+                description: "Number of machines that serve: 1, 3, 5 or 7. Required without a preset, whose default is 3."
                 format: int32
                 maximum: 7.0
                 minimum: 1.0
@@ -2035,13 +2044,12 @@ spec:
                   rule: self.matches('^v1\\.(34|35|36|37|38)\\.(0|[1-9][0-9]{0,2})$')
             required:
             - machines
-            - replicas
             - version
             type: object
             x-kubernetes-validations:
             - fieldPath: .replicas
-              message: replicas must not exceed the number of machines; add machines or lower replicas
-              rule: self.replicas <= self.machines.size()
+              message: replicas must not exceed the number of machines, and must be set unless a preset makes it 3; add machines or lower replicas
+              rule: "has(self.replicas) ? self.replicas <= self.machines.size() : has(self.preset) && 3 <= self.machines.size()"
             - message: "endpoint is required with more than one machine; give the load balancer, virtual IP or DNS name in front of them, or {host: FIRST_ADDRESS, nodeLocal: {}}"
               rule: self.machines.size() <= 1 || has(self.endpoint)
             - message: "machines: address must lie outside network.podCIDRs and network.serviceCIDRs (default 10.96.0.0/12); use separate ranges"
@@ -2050,8 +2058,12 @@ spec:
               rule: "!has(self.endpoint) || !isIP(self.endpoint.host) || ((!(has(self.network) && has(self.network.podCIDRs)) || self.network.podCIDRs.all(c, !isCIDR(c) || !cidr(c).containsIP(self.endpoint.host))) && (has(self.network) && has(self.network.serviceCIDRs) ? self.network.serviceCIDRs.all(c, !isCIDR(c) || !cidr(c).containsIP(self.endpoint.host)) : !cidr('10.96.0.0/12').containsIP(self.endpoint.host)))"
             - message: network.serviceCIDRs (default 10.96.0.0/12) must begin with a range of the family of every machine's address; for IPv6 machines put an IPv6 range first
               rule: "has(self.network) && has(self.network.serviceCIDRs) ? self.network.serviceCIDRs.size() == 0 || !isCIDR(self.network.serviceCIDRs[0]) || self.machines.all(m, !isIP(m.address) || ip(m.address).family() == cidr(self.network.serviceCIDRs[0]).ip().family()) : self.machines.all(m, !isIP(m.address) || ip(m.address).family() == 4)"
+            - message: network.podCIDRs is 10.244.0.0/16 by the preset, which must lie apart from the machines, the endpoint and serviceCIDRs, and be of their family; set network.podCIDRs
+              rule: "!has(self.preset) || (has(self.network) && has(self.network.podCIDRs)) || (self.machines.all(m, (!isIP(m.address) || !cidr('10.244.0.0/16').containsIP(m.address))) && (!has(self.endpoint) || (!isIP(self.endpoint.host) || !cidr('10.244.0.0/16').containsIP(self.endpoint.host))) && (!(has(self.network) && has(self.network.serviceCIDRs)) || self.network.serviceCIDRs.all(s, !isCIDR(s) || (cidr(s).ip().family() == 4 && !cidr(s).containsCIDR('10.244.0.0/16')))))"
+            - message: preset cannot be added or removed once the object exists; restore the old value, and set the fields that you want instead
+              rule: has(self.preset) == has(oldSelf.preset)
             - message: "network.podCIDRs cannot be changed once the object exists; restore the old value. Only a new, empty cluster can differ: give it another name and other machines"
-              rule: "has(self.network) && has(self.network.podCIDRs) ? (has(oldSelf.network) && has(oldSelf.network.podCIDRs) ? self.network.podCIDRs == oldSelf.network.podCIDRs : self.network.podCIDRs == []) : !(has(oldSelf.network) && has(oldSelf.network.podCIDRs)) || oldSelf.network.podCIDRs == []"
+              rule: "has(self.preset) ? (has(self.network) && has(self.network.podCIDRs) ? (has(oldSelf.network) && has(oldSelf.network.podCIDRs) ? self.network.podCIDRs == oldSelf.network.podCIDRs : self.network.podCIDRs == ['10.244.0.0/16']) : !(has(oldSelf.network) && has(oldSelf.network.podCIDRs)) || oldSelf.network.podCIDRs == ['10.244.0.0/16']) : (has(self.network) && has(self.network.podCIDRs) ? (has(oldSelf.network) && has(oldSelf.network.podCIDRs) ? self.network.podCIDRs == oldSelf.network.podCIDRs : self.network.podCIDRs == []) : !(has(oldSelf.network) && has(oldSelf.network.podCIDRs)) || oldSelf.network.podCIDRs == [])"
             - message: "network.serviceCIDRs cannot be changed once the object exists; restore the old value. Only a new, empty cluster can differ: give it another name and other machines"
               rule: "has(self.network) && has(self.network.serviceCIDRs) ? (has(oldSelf.network) && has(oldSelf.network.serviceCIDRs) ? self.network.serviceCIDRs == oldSelf.network.serviceCIDRs : self.network.serviceCIDRs == ['10.96.0.0/12']) : !(has(oldSelf.network) && has(oldSelf.network.serviceCIDRs)) || oldSelf.network.serviceCIDRs == ['10.96.0.0/12']"
             - message: "network.dnsDomain cannot be changed once the object exists; restore the old value. Only a new, empty cluster can differ: give it another name and other machines"
@@ -2069,15 +2081,20 @@ spec:
             - message: "profile Hardened cannot be turned on or off once the object exists, because it encrypts Secrets in etcd; restore the old profile. Only a new, empty cluster can differ: give it another name and other machines"
               rule: (has(self.profile) && self.profile == 'Hardened') == (has(oldSelf.profile) && oldSelf.profile == 'Hardened')
             - message: encryption.enabled cannot be turned off, because Secrets in etcd are encrypted; set it to true again
-              rule: (has(self.encryption) && has(self.encryption.enabled) && self.encryption.enabled) || !(has(oldSelf.encryption) && has(oldSelf.encryption.enabled) && oldSelf.encryption.enabled)
+              rule: "(has(self.encryption) && has(self.encryption.enabled) ? self.encryption.enabled : has(self.preset)) || !(has(oldSelf.encryption) && has(oldSelf.encryption.enabled) ? oldSelf.encryption.enabled : has(oldSelf.preset))"
             - message: "etcd-prefix in apiServer.extraArgs cannot be changed once the object exists, because API servers would find an empty cluster; restore the old value. Only a new, empty cluster can differ: give it another name and other machines"
               rule: (has(self.etcd) && has(self.etcd.clusterRef)) || !((has(self.apiServer) && has(self.apiServer.extraArgs) && self.apiServer.extraArgs.exists(a, a.name in ['etcd-prefix', 'etcd_prefix'] && a.value != '/registry')) || (has(oldSelf.apiServer) && has(oldSelf.apiServer.extraArgs) && oldSelf.apiServer.extraArgs.exists(a, a.name in ['etcd-prefix', 'etcd_prefix'] && a.value != '/registry'))) || (has(self.apiServer) && has(self.apiServer.extraArgs) && has(oldSelf.apiServer) && has(oldSelf.apiServer.extraArgs) && self.apiServer.extraArgs.map(a, a.name in ['etcd-prefix', 'etcd_prefix'], a.value) == oldSelf.apiServer.extraArgs.map(a, a.name in ['etcd-prefix', 'etcd_prefix'], a.value))
             - fieldPath: .backup
               message: backup is only for stacked etcd; remove it, and back up etcd where it runs, for example with spec.backup of its EtcdCluster
               rule: "!has(self.backup) || !has(self.etcd) || (!has(self.etcd.external) && !has(self.etcd.clusterRef))"
+            - fieldPath: .backup
+              message: exactly one of machines, s3 and volume must be given; keep one
+              rule: "!has(self.backup) || has(self.preset) || has(self.backup.machines) || has(self.backup.s3) || has(self.backup.volume)"
+            - message: agent.port cannot be changed while the preset enables agents, because they stay at the old one; restore it
+              rule: "!(has(self.preset) && (has(self.agent) && has(self.agent.enabled) ? self.agent.enabled : has(self.preset)) && (has(oldSelf.agent) && has(oldSelf.agent.enabled) ? oldSelf.agent.enabled : has(oldSelf.preset))) || (has(self.agent) && has(self.agent.port) ? self.agent.port : 10270) == (has(oldSelf.agent) && has(oldSelf.agent.port) ? oldSelf.agent.port : 10270)"
             - fieldPath: .rollout.strategy
               message: rollout.strategy InPlace needs an agent on each machine; set agent.enabled, too
-              rule: "!has(self.rollout) || !has(self.rollout.strategy) || self.rollout.strategy != 'InPlace' || (has(self.agent) && has(self.agent.enabled) && self.agent.enabled)"
+              rule: "!(has(self.rollout) && has(self.rollout.strategy)) || self.rollout.strategy != 'InPlace' || (has(self.agent) && has(self.agent.enabled) ? self.agent.enabled : has(self.preset))"
           status:
             default:
               observedGeneration: -1
@@ -2107,7 +2124,7 @@ spec:
                   required:
                   - name
                   type: object
-                maxItems: 32
+                maxItems: 64
                 type: array
                 x-kubernetes-list-map-keys:
                 - name

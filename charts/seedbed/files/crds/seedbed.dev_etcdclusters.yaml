@@ -202,7 +202,7 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - message: exactly one of machines, s3 and volume must be given; keep one
-                  rule: "[has(self.machines), has(self.s3), has(self.volume)].exists_one(given, given)"
+                  rule: "[has(self.machines), has(self.s3), has(self.volume)].filter(given, given).size() <= 1"
               certificates:
                 description: Certificates and keys.
                 properties:
@@ -1108,6 +1108,9 @@ spec:
             - fieldPath: .size
               message: size must not exceed the number of machines; add machines or lower size
               rule: self.size <= self.machines.size()
+            - fieldPath: .backup
+              message: exactly one of machines, s3 and volume must be given; keep one
+              rule: "!has(self.backup) || has(self.backup.machines) || has(self.backup.s3) || has(self.backup.volume)"
             - message: "dataDir cannot be changed once the object exists; restore the old value. Only a new, empty cluster can differ: give it another name and other machines"
               rule: "has(self.dataDir) ? (has(oldSelf.dataDir) ? self.dataDir == oldSelf.dataDir : self.dataDir == '/var/lib/etcd') : !(has(oldSelf.dataDir)) || oldSelf.dataDir == '/var/lib/etcd'"
             - message: "certificates.keyAlgorithm cannot be changed once the object exists; restore the old value. Only a new, empty cluster can differ: give it another name and other machines"

@@ -70,8 +70,9 @@ impl Capsule {
         );
         Box::pin(seed.keys(object, brought, ledger, &mut capsule)).await?;
 
-        let its = |pool: NodePool| {
+        let its = |mut pool: NodePool| {
             let is_its = pool.spec.control_plane_ref.name == object.name_any();
+            pool.follow(&object.spec);
             (is_its && pool.metadata.deletion_timestamp.is_none()).then(|| NodePool {
                 metadata: portable(&pool.metadata),
                 spec: pool.spec,
@@ -94,7 +95,7 @@ impl Capsule {
         let mut references = match &self.owner {
             Owner::EtcdCluster(object) => resolve::etcd_cluster::references(&object.spec),
             Owner::ControlPlane(object) => {
-                let addons = object.spec.addons.iter().flatten();
+                let addons = object.spec.enabled_addons();
                 let sources = addons.filter_map(|addon| addon.content_from.as_ref());
                 let own = control_plane::references(&object.spec);
                 sources.flat_map(source_references).chain(own).collect()

@@ -31,10 +31,9 @@ use crate::ops::identity::{self, Recipient};
 
 /// Print a manifest for servers that you reach with SSH.
 ///
-/// Asks each server for its name, its address and what kubeadm would detect, and changes nothing there. The cluster has agents,
-/// changes in place, keeps hourly backups on its machines, and is protected from deletion.
-/// Review the manifest, and give it to `seedbed up`, or to a seed and then run
-/// `seedbed deliver`.
+/// Asks each server for its name, its address and what kubeadm would detect, and changes nothing there. The manifest has the
+/// newest preset and what these servers need beyond it, hourly backups, and protection from deletion.
+/// Review it, and give it to `seedbed up` or to a seed.
 #[derive(Args)]
 pub(super) struct Init {
     /// Control-plane machines: host, user@host or aliases of your SSH configuration. Of an even number, the last is a spare.

@@ -69,7 +69,7 @@ pub(super) async fn reboot(
             request::<EtcdCluster>(target, strategy, &after).await?
         }
         None => {
-            let pool = seed::find::<NodePool>(&client, &namespace, name).await?;
+            let pool = seed::find_pool(&client, &namespace, name).await?;
             let pool = pool.ok_or_else(|| seed::nothing(name, &namespace))?;
             let strategy = pool.spec.rollout.as_ref().and_then(|of| of.strategy);
             request::<NodePool>(target, strategy, &after).await?

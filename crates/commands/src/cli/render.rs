@@ -23,6 +23,7 @@ use seedbed_core::machine_config::Contents;
 use seedbed_core::pki::secret_names;
 use seedbed_core::tokens::Token;
 use seedbed_core::yaml::to_block_yaml;
+use serde_json::{Value, json};
 
 use super::machines::{self, Holder, PLACEHOLDER, RenderError, Rendered};
 use super::manifest::{self, Manifest};
@@ -42,6 +43,7 @@ use crate::ops::warnings;
 /// when it changes. OUTPUT/MACHINE.user-data is the user data to boot the machine from. With the same certificates,
 /// initial etcd members and cluster token, it is byte for byte what the operator publishes.
 /// OUTPUT/workload-objects.yaml has the objects that the operator creates in the new cluster, with the built-in addons.
+/// With spec.preset, OUTPUT/expanded.yaml is the object with all that the preset supplies.
 /// The next run lists what has changed.
 ///
 /// With several objects, each has a directory of its own in OUTPUT, such as controlplane-NAME. A machine whose
@@ -90,7 +92,9 @@ pub(super) fn render(
     args: &Render,
     out: &mut impl Write,
 ) -> Result<(), Box<dyn Error>> {
-    let manifest = manifest::read(&args.manifests.files)?;
+    let written = manifest::as_written(&args.manifests.files)?;
+    let mut manifest = written.clone();
+    manifest.default_agent_images();
     let objects = objects::resolve(&manifest)?;
     manifest.check_builtins()?;
     let Some(path) = &args.output else {
@@ -118,7 +122,7 @@ pub(super) fn render(
     let is_alone = rendered.len() == 1;
     let rendered = rendered
         .into_iter()
-        .map(|object| placed(object, &manifest, is_alone));
+        .map(|object| placed(object, &written, is_alone));
     let rendered = rendered.collect::<Result<Vec<_>, _>>()?;
     let mut said = String::new();
     for object in &rendered {
@@ -132,6 +136,9 @@ pub(super) fn render(
                 config.user_data.len(),
                 output.change(object, machine)?
             );
+        }
+        if let Some(path) = object.expanded_path() {
+            said += &format!("{path}: the object with what its preset supplies\n");
         }
     }
     said += &warned;
@@ -199,6 +206,9 @@ fn placed(
         }
     }
     Ok(RenderedObject {
+        expanded: expanded(manifest, &object.title())
+            .map(|it| to_block_yaml(&it))
+            .transpose()?,
         folder: match is_alone {
             true => String::new(),
             false => format!("{}-{}", object.kind.to_lowercase(), object.name),
@@ -210,6 +220,22 @@ fn placed(
             .collect::<Result<_, _>>()?,
         workload_objects: (!documents.is_empty()).then(|| documents.join("---\n")),
     })
+}
+
+/// The object with this title and all that a preset supplies. `None`: no preset supplies anything.
+fn expanded(manifest: &Manifest, wanted: &str) -> Option<Value> {
+    let find = |manifest: &Manifest| {
+        let control_planes = manifest
+            .control_planes
+            .iter()
+            .map(|it| (title(it), json!(it)));
+        let pools = manifest.node_pools.iter().map(|it| (title(it), json!(it)));
+        let found = control_planes
+            .chain(pools)
+            .find(|(title, _)| title == wanted);
+        found.map(|(_, object)| object)
+    };
+    find(&manifest.expanded()).filter(|expanded| Some(expanded) != find(manifest).as_ref())
 }
 
 /// Kind, namespace and name of each object.

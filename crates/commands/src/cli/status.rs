@@ -19,7 +19,7 @@ use clap::Args;
 use kube::ResourceExt;
 pub use render::{headline, render};
 use seedbed_clients::kube_ext::owner;
-use seedbed_core::crd::{EtcdCluster, MAX_FINDINGS, NodePool};
+use seedbed_core::crd::{EtcdCluster, MAX_FINDINGS};
 use seedbed_core::pki::{valid_since, valid_until};
 use seedbed_diagnosis::Outcome;
 pub use seedbed_diagnosis::control_plane::summary as verdict;
@@ -334,7 +334,7 @@ async fn of_another_kind(
     namespace: &str,
 ) -> Result<Option<Answer>, Box<dyn Error>> {
     let client = &reader.client;
-    if let Some(pool) = seed::find::<NodePool>(client, namespace, name).await? {
+    if let Some(pool) = seed::find_pool(client, namespace, name).await? {
         let cluster = reader
             .one(&pool.spec.control_plane_ref.name, namespace)
             .await
@@ -349,7 +349,7 @@ async fn of_another_kind(
             explained,
             &verdict,
             &operator,
-            &plan::View::from(&*pool),
+            &plan::View::from(&pool),
         )));
     }
     let found = seed::find::<EtcdCluster>(client, namespace, name).await?;

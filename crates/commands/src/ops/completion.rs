@@ -95,7 +95,8 @@ async fn stored(
     );
     for given in own_pools(manifest) {
         let api = Api::<NodePool>::namespaced(client.clone(), &namespace);
-        pools.extend(api.get_opt(&given.name_any()).await?);
+        let found = api.get_opt(&given.name_any()).await?;
+        pools.extend(found.map(|pool| pool.following(&object.spec)));
     }
     Ok((object, pools))
 }

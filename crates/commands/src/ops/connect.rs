@@ -305,6 +305,24 @@ pub(crate) fn nothing(name: &str, namespace: &str) -> String {
     )
 }
 
+/// A NodePool with what it takes from the preset of its ControlPlane, if the pool exists.
+pub(crate) async fn find_pool(
+    client: &Client,
+    namespace: &str,
+    name: &str,
+) -> Result<Option<NodePool>, Box<dyn Error>> {
+    let Some(pool) = find::<NodePool>(client, namespace, name).await? else {
+        return Ok(None);
+    };
+    let mut pool = Arc::unwrap_or_clone(pool);
+    // Somebody who may read only pools still gets the pool.
+    let joined = find::<ControlPlane>(client, namespace, &pool.spec.control_plane_ref.name);
+    if let Ok(Some(control_plane)) = joined.await {
+        pool.follow(&control_plane.spec);
+    }
+    Ok(Some(pool))
+}
+
 /// An object, if it exists.
 pub(crate) async fn find<K>(
     client: &Client,

@@ -172,7 +172,7 @@ impl Inventory {
                 Self::of_etcd_cluster(stored.etcd_clusters.push_mut((*object).clone()))
             }
             None => {
-                let pool = connect::find::<NodePool>(client, namespace, name).await?;
+                let pool = connect::find_pool(client, namespace, name).await?;
                 let pool = pool.ok_or_else(|| connect::nothing(name, namespace))?;
                 let cluster = connect::find::<ControlPlane>(
                     client,
@@ -181,10 +181,7 @@ impl Inventory {
                 )
                 .await?;
                 stored.control_planes.extend(cluster.as_deref().cloned());
-                Self::of_pool(
-                    stored.node_pools.push_mut((*pool).clone()),
-                    cluster.as_deref(),
-                )
+                Self::of_pool(stored.node_pools.push_mut(pool), cluster.as_deref())
             }
         };
         Ok(Self {

@@ -163,6 +163,7 @@ pub(crate) fn parse(
         return Err(ManifestError::Twice(pair[0].clone()));
     }
     manifest.settle_namespace()?;
+    manifest.follow_presets();
     manifest.add_contents(&others)?;
     Ok(manifest)
 }
@@ -205,8 +206,31 @@ impl Manifest {
         self.give_agents(image.as_deref().unwrap_or(UNKNOWN_IMAGE));
     }
 
+    /// Gives each pool what it takes from the preset of its ControlPlane.
+    pub(crate) fn follow_presets(&mut self) {
+        for pool in &mut self.node_pools {
+            let is_joined = |it: &&ControlPlane| it.name_any() == pool.spec.control_plane_ref.name;
+            if let Some(control_plane) = self.control_planes.iter().find(is_joined) {
+                pool.follow(&control_plane.spec);
+            }
+        }
+    }
+
+    /// The same objects with all that presets supply written out.
+    pub(crate) fn expanded(&self) -> Self {
+        let mut expanded = self.clone();
+        for object in &mut expanded.control_planes {
+            object.spec = object.spec.expanded();
+        }
+        for object in &mut expanded.node_pools {
+            object.spec = object.spec.expanded();
+        }
+        expanded
+    }
+
     /// Gives agents without an image this one.
     pub(crate) fn give_agents(&mut self, image: &str) {
+        self.follow_presets();
         for object in &mut self.control_planes {
             object.default_agent_image(image);
         }
@@ -358,7 +382,7 @@ impl Manifest {
     /// Name and content of each addon. Content that is not in the manifest may come later.
     pub(crate) fn addons(&self) -> impl Iterator<Item = (&str, Vec<u8>)> {
         let specs = self.control_planes.iter().map(|one| &one.spec);
-        let all = specs.flat_map(|spec| spec.addons.iter().flatten().map(move |it| (spec, it)));
+        let all = specs.flat_map(|spec| spec.enabled_addons().map(move |it| (spec, it)));
         all.filter_map(|(spec, addon)| {
             if let Some(builtin) = &addon.builtin {
                 return Some((

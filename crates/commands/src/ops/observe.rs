@@ -342,7 +342,12 @@ impl Reader {
             },
             flags: self.flags.clone(),
             pools: match pools {
-                Ok(pools) => Ok(pools.remove(&key).unwrap_or_default()),
+                Ok(pools) => {
+                    let own = pools.remove(&key).unwrap_or_default().into_iter();
+                    Ok(own
+                        .map(|pool| pool.following(&control_plane.spec))
+                        .collect())
+                }
                 Err(why) => Err(why.clone()),
             },
             view: View::new(control_plane, etcd, self.context.clock.now()),

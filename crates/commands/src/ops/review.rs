@@ -101,7 +101,7 @@ impl Change {
     /// A line for each addon that the cluster has with other content.
     fn addons(&self) -> impl Iterator<Item = String> {
         let specs = self.old.control_planes.iter().map(|it| &it.spec);
-        let mut known = Vec::from_iter(specs.flat_map(|it| &it.addons).flatten());
+        let mut known = Vec::from_iter(specs.flat_map(|it| it.enabled_addons()));
         known.retain(|it| it.policy != Some(AddonPolicy::Once));
         let old = BTreeMap::from_iter(self.old.addons());
         self.new.addons().filter_map(move |(name, content)| {

@@ -132,6 +132,17 @@ fn broken_rule(rule: &Value, value: &Value) -> Option<String> {
             breaks(expression, "self", text)?.then(|| format!("is {}; {message}", show(text)))
         }
         Value::Object(_) => {
+            let disabled = expression.strip_prefix("(has(self.disabled) && self.disabled && ");
+            let expression = match disabled.and_then(|rest| rest.split_once(") || ")) {
+                Some((names, _))
+                    if value["disabled"] == true
+                        && !breaks(names, "self.name", value["name"].as_str()?)? =>
+                {
+                    return None;
+                }
+                Some((_, sources)) => sources,
+                None => expression,
+            };
             let has = |side: &str| {
                 let (field, rest) = side.strip_prefix("has(self.")?.split_once(')')?;
                 rest.is_empty().then(|| !value[field].is_null())

@@ -55,20 +55,24 @@ fn known(name: BuiltinName) -> Known {
     }
 }
 
-/// The entry of `spec.addons` for the newest version, as one line of YAML.
-pub fn entry(name: BuiltinName) -> String {
-    let addon = match name {
+/// The name of its entry in `spec.addons`, as presets have it.
+pub fn entry_name(name: BuiltinName) -> &'static str {
+    match name {
         BuiltinName::Flannel => "network",
         BuiltinName::NetworkPolicies => "policies",
         BuiltinName::MetricsServer => "metrics",
-    };
-    let version = known(name).newest;
+    }
+}
+
+/// The entry of `spec.addons` for the newest version, as one line of YAML.
+pub fn entry(name: BuiltinName) -> String {
+    let (addon, version) = (entry_name(name), known(name).newest);
     format!("{{name: {addon}, builtin: {{name: {name}, version: {version}}}}}")
 }
 
 /// The built-in addons of a spec.
 pub fn all(spec: &ControlPlaneSpec) -> impl Iterator<Item = (&Addon, &Builtin)> {
-    let addons = spec.addons.iter().flatten();
+    let addons = spec.enabled_addons();
     addons.filter_map(|addon| Some((addon, addon.builtin.as_ref()?)))
 }
 
@@ -94,7 +98,7 @@ pub fn optional_owner(spec: &ControlPlaneSpec, namespace: &str, name: &str) -> O
 
 /// Whether an addon may be a network plugin. Without one, nothing in the spec makes Nodes Ready.
 pub fn may_have_network(spec: &ControlPlaneSpec) -> bool {
-    spec.addons.iter().flatten().count() > optional(spec).count()
+    spec.enabled_addons().count() > optional(spec).count()
 }
 
 /// A note for each addon of which Seedbed knows a newer version.

@@ -110,6 +110,7 @@ fn resolve_for(
 ) -> Result<Resolved, Vec<Problem>> {
     let mut checker = Checker::default();
     checker.ignore(object.spec.ignore_checks.as_ref());
+    note_preset(&mut checker, &object.spec);
     checker.shares_etcd = object
         .spec
         .etcd
@@ -154,6 +155,20 @@ fn resolve_for(
         rollout,
         defaults,
     })
+}
+
+/// Notes what the preset supplies, apart from what each machine has alike, and what no preset can supply.
+fn note_preset(checker: &mut Checker, spec: &crd::ControlPlaneSpec) {
+    let supplied = spec.supplied.fields();
+    for (path, value) in supplied.filter(|(path, _)| !path.starts_with("machines.")) {
+        let text = value
+            .as_str()
+            .map_or_else(|| value.to_string(), str::to_owned);
+        checker.note_default(&format!("spec.{path}"), &text);
+    }
+    if spec.preset.is_some() && spec.backup.is_none() && spec.has_stacked_etcd() {
+        checker.note_default("spec.backup", &"none, until backup.recipients names a key");
+    }
 }
 
 fn control_plane(

@@ -55,7 +55,13 @@ pub fn resolve(
     // The pool inherits the kubelet's settings, and with them what is wrong with these.
     let inherited = inputs.control_plane.map(|found| &found.spec);
     checker.ignore(inherited.and_then(|spec| spec.ignore_checks.as_ref()));
-    let resolved = node_pool(&mut checker, object, inputs);
+    let has_yet_to_follow = |spec: &&crd::ControlPlaneSpec| {
+        spec.preset.is_some() && object.spec.supplied == crd::Supplied::default()
+    };
+    let followed = inherited
+        .filter(has_yet_to_follow)
+        .map(|spec| object.following(spec));
+    let resolved = node_pool(&mut checker, followed.as_ref().unwrap_or(object), inputs);
     checker.accept_repeats("spec", |_, arg| repeats::worker_has(arg));
     if let Some(pool) = &resolved {
         check_kubelets(&mut checker, pool);

@@ -57,7 +57,10 @@ fn unapplied(facts: &Facts<'_>) -> Option<Finding> {
 fn unenforced(facts: &Facts<'_>) -> Option<Finding> {
     let name = BuiltinName::NetworkPolicies;
     facts.view.status()?.unenforced_network_policies?.then(|| {
-        let advice = match builtin::has(&facts.view.control_plane.spec, name) {
+        let spec = &facts.view.control_plane.spec;
+        let is_disabled = spec.addons.iter().flatten().any(|it| it.name == builtin::entry_name(name) && it.disabled == Some(true));
+        let advice = match builtin::has(spec, name) {
+            false if is_disabled => format!("check that they allow what your pods need. Then remove the entry that disables {} from spec.addons, and apply that", builtin::entry_name(name)),
             true => format!("DaemonSet {name} is missing. If it was deleted, give its addon another name, and apply that"),
             false => format!("check that they allow what your pods need. Then add {} to spec.addons, and apply that", builtin::entry(name)),
         };

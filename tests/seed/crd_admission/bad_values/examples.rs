@@ -44,6 +44,10 @@ pub fn of(kind: &str) -> Vec<Value> {
                 "encryption": {"enabled": true},
                 "endpoint": {"host": "198.18.0.11", "nodeLocal": {}},
             }})),
+            minimal::three_machines(json!({"spec": {
+                "preset": "v0.4",
+                "addons": [{"name": "metrics", "disabled": true}],
+            }})),
         ],
         "EtcdCluster" => {
             let machine = json!({

@@ -11,8 +11,7 @@ use super::report::{Report, seconds};
 use super::servers::{init, on_servers, run};
 use super::trio::LIMIT;
 
-const ARGUMENT: &str =
-    r"sed -i 's/^    extraArgs:$/&\n    - {name: event-ttl, value: 2h}/' cluster.yaml";
+const ARGUMENT: &str = r"sed -i 's/^  addons:/  apiServer: {extraArgs: [{name: event-ttl, value: 2h}]}\n&/' cluster.yaml";
 
 pub fn measure(report: &mut Report) -> Result<()> {
     on_servers(4, |_, servers| {

@@ -1,22 +1,20 @@
 //! The text of a manifest for servers, from what they have said. Pure.
 
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::fmt::Write;
 use std::net::{IpAddr, Ipv4Addr};
 
 use ipnet::IpNet;
 use seedbed_core::builtin::{self, POLICY_MODULE};
-use seedbed_core::crd::BuiltinName;
+use seedbed_core::crd::{BuiltinName, Preset, preset};
 use seedbed_core::domain::{KubeVersion, show};
-use seedbed_core::machine::programs::Program;
 use seedbed_core::objects::names::ANNOTATION_PROTECTED;
-use seedbed_core::resolve::fields::newest_release;
 use serde_json::json;
 
-use super::plugin::Plugin;
+use super::plugin::{self, Plugin};
 use super::routes::{self, File, Mirror};
 use super::server::Server;
-use crate::deliver::facts::Facts;
 use crate::deliver::firewall::{Rules, is_public};
 use crate::deliver::{READ_ONLY_USR, grouped};
 
@@ -25,7 +23,7 @@ mod tests;
 
 /// Ranges of pods and of services. The first pair that no machine has a network or a route in is taken.
 const RANGES: [[&str; 2]; 4] = [
-    ["10.244.0.0/16", "10.96.0.0/12"],
+    [preset::POD_CIDR, "10.96.0.0/12"],
     ["172.28.0.0/16", "172.29.0.0/16"],
     ["100.64.0.0/16", "100.65.0.0/16"],
     ["fd00:10:244::/56", "fd00:10:96::/112"],
@@ -83,51 +81,47 @@ pub(super) fn manifest(
         )
     };
     let mut text = format!(
-        "{}  version: {}\n",
+        "{}  preset: {}\n  version: {}\n",
         head("ControlPlane", &name),
+        Preset::NEWEST.as_str(),
         cluster.version
     );
     text += &cluster.endpoint(serving, &mut note);
     let count = serving.len().min(7);
-    writeln!(text, "  replicas: {}", count + count % 2 - 1)?;
+    let replicas = count + count % 2 - 1;
+    if i32::try_from(replicas) != Ok(preset::REPLICAS) {
+        writeln!(text, "  replicas: {replicas}")?;
+    }
     cluster.list(&mut text, serving, true);
-    writeln!(
-        text,
-        "  # These cannot change later. They must not overlap any network that pods have to reach.\n  \
-         network:\n    podCIDRs: [{}]\n    serviceCIDRs: [{}]",
-        scalar(pods),
-        scalar(services)
-    )?;
-    // By default, CoreDNS would go down with a tainted machine, and the pods of an only machine would have nowhere to go.
-    let drain = if machines.len() == 1 {
-        "    drain: Never\n"
-    } else {
-        "    drain: Minor\n"
-    };
-    let [source, config] = KUBELET;
-    settings(&mut text, serving, [source, config, drain], &files);
-    text.push_str("  encryption:\n    enabled: true\n");
-    text.push_str("  # Hourly, encrypted, on these machines. To keep one elsewhere: seedbed backup now --output DIR\n  backup:\n    machines: {}\n    recipients:\n");
+    if pods != preset::POD_CIDR {
+        writeln!(
+            text,
+            "  # These cannot change later. They must not overlap any network that pods have to reach.\n  \
+             network:\n    podCIDRs: [{}]\n    serviceCIDRs: [{}]",
+            scalar(pods),
+            scalar(services)
+        )?;
+    }
+    settings(&mut text, serving, &files);
+    text.push_str("  # Hourly, encrypted, on these machines. To keep one elsewhere: seedbed backup now --output DIR\n  backup:\n    recipients:\n");
     for recipient in cluster.recipients {
         writeln!(text, "    - {}", scalar(recipient))?;
     }
     let addon = cluster
         .plugin
         .addon(&scalar(&format!("{}-network", cluster.name)), &namespace)?;
-    let entries = addon.entry + &cluster.optional_addons(&mut note);
+    let entries = addon.entry + &cluster.disabled_addons(&mut note);
     if !entries.is_empty() {
         write!(text, "  addons:\n{entries}")?;
     }
-    if workers.is_empty() {
-        text.push_str(
-            "  # There are no workers, so these machines take pods and the traffic of load balancers.\n  taints: []\n  \
-             excludeFromLoadBalancers: false\n",
-        );
-    } else {
+    if !workers.is_empty() {
+        text.push_str(FOR_WORKERS);
+        // The preset drains no only server, although CoreDNS would go down with it.
+        text.extend((serving.len() == 1).then_some("  rollout:\n    drain: Minor\n"));
         let pool = head("NodePool", &scalar(&format!("{}-workers", cluster.name)));
         writeln!(text, "---\n{pool}  controlPlaneRef:\n    name: {name}")?;
         cluster.list(&mut text, workers, false);
-        settings(&mut text, workers, [""; 3], &files);
+        settings(&mut text, workers, &files);
     }
     if !matches!(cluster.plugin, Plugin::Flannel) {
         note(
@@ -138,18 +132,10 @@ pub(super) fn manifest(
     Ok(text + &addon.document)
 }
 
-/// Lines of the ControlPlane's `kubelet`, and of its `config`. Pools inherit both.
-const KUBELET: [&str; 2] = [
-    "    source:\n      url: {}\n",
-    "      serverTLSBootstrap: true\n",
-];
-
-/// Seedbed's forwarders notice within a second that an API server stops, and so does kube-proxy. The old pod then ends before the
-/// kubelet first tries to start the new one, after 10 to 15 s. With the default of 15 s, that takes a second try.
-const SHUTDOWN_DELAY: &str = "  apiServer:
-    extraArgs:
-    # Makes rollouts faster. Remove it before you put a load balancer in front of the servers.
-    - {name: shutdown-delay-duration, value: 5s}
+const FOR_WORKERS: &str = "  # The workers take the pods and the traffic of load balancers.
+  taints:
+  - {key: node-role.kubernetes.io/control-plane, effect: NoSchedule}
+  excludeFromLoadBalancers: true
 ";
 
 impl<'a> Cluster<'a> {
@@ -330,30 +316,29 @@ impl<'a> Cluster<'a> {
                 scalar(host)
             ),
         };
-        format!("  endpoint:\n    {virtual_ip}\n{SHUTDOWN_DELAY}")
+        format!("  endpoint:\n    {virtual_ip}\n")
     }
 
-    /// The lines of `spec.addons` after the network plugin.
-    fn optional_addons(&self, note: &mut impl FnMut(&str, &str)) -> String {
+    /// The lines of `spec.addons` that leave out optional addons of the preset.
+    fn disabled_addons(&self, note: &mut impl FnMut(&str, &str)) -> String {
         let policies = BuiltinName::NetworkPolicies;
-        // Other plugins enforce policies themselves.
-        let mut has_policies =
+        let mut without =
+            BTreeSet::from_iter(self.without.iter().map(|it| builtin::entry_name(*it)));
+        // The plugin has its own entry.
+        without.remove(builtin::entry_name(BuiltinName::Flannel));
+        let has_policies =
             matches!(self.plugin, Plugin::Flannel) && !self.without.contains(&policies);
         let lacking = self.servers().filter(|it| it.facts.lacks_nft_queue);
         let lacking = Vec::from_iter(lacking.map(|it| it.destination)).join(", ");
         if has_policies && !lacking.is_empty() {
-            has_policies = false;
+            without.insert(builtin::entry_name(policies));
             let text = format!(
                 "warning: NetworkPolicies will have no effect: addon {policies} is left out, because the kernel of {lacking} lacks \
                  {POLICY_MODULE}; install the kernel's extra modules and run init again"
             );
             note(self.name, &text);
         }
-        let metrics = Some(BuiltinName::MetricsServer).filter(|it| !self.without.contains(it));
-        let names = has_policies.then_some(policies).into_iter().chain(metrics);
-        names
-            .map(|name| ["  - ", &builtin::entry(name), "\n"].concat())
-            .collect()
+        without.into_iter().map(plugin::disabled).collect()
     }
 
     /// Those of the proxy and the mirrors.
@@ -401,17 +386,9 @@ impl<'a> Cluster<'a> {
                     scalar(&external.to_string())
                 );
             }
-            let _ = writeln!(
-                text,
-                "    ssh: {{destination: {}}}",
-                scalar(server.destination)
-            );
-            // Workers, and machines with a virtual IP, get it without being told.
-            if serves && self.virtual_ip.is_none() && server.networks().nth(1).is_some() {
-                let _ = writeln!(
-                    text,
-                    "    kubeletExtraArgs: [{{name: node-ip, value: {address}}}]"
-                );
+            if server.destination != machine.address.addr().to_string() {
+                let destination = scalar(server.destination);
+                let _ = writeln!(text, "    ssh: {{destination: {destination}}}");
             }
             for (field, value) in server.detected(serves) {
                 let _ = writeln!(text, "    {field}: {value}");
@@ -420,37 +397,12 @@ impl<'a> Cluster<'a> {
     }
 }
 
-/// Writes what a ControlPlane and a NodePool have alike. `kubelet`, its `config` and `rollout` have further lines of those fields.
-fn settings(
-    text: &mut String,
-    machines: &[Machine<'_>],
-    [kubelet, config, rollout]: [&str; 3],
-    files: &[File],
-) {
-    let any = |has: fn(&Facts) -> bool| machines.iter().any(|machine| has(machine.server.facts));
-    let mut config = config.to_owned();
-    config.extend(any(|facts| facts.has_cgroup_v1).then_some("      failCgroupV1: false\n"));
-    config.extend(any(|facts| facts.has_swap).then_some("      failSwapOn: false\n"));
-    let head = if config.is_empty() {
-        ""
-    } else {
-        "    config:\n"
-    };
-    if !(kubelet.is_empty() && config.is_empty()) {
-        let _ = write!(text, "  kubelet:\n{kubelet}{head}{config}");
+/// Writes what a ControlPlane and a NodePool have alike.
+fn settings(text: &mut String, machines: &[Machine<'_>], files: &[File]) {
+    if machines.iter().any(|it| it.server.facts.has_cgroup_v1) {
+        text.push_str("  kubelet:\n    config:\n      failCgroupV1: false\n");
     }
-    text.push_str("  agent:\n    enabled: true\n  rollout:\n    strategy: InPlace\n    onDrainTimeout: Wait\n");
-    text.push_str(rollout);
-    text.push_str("  machineConfig:\n    format: Script\n    installation:\n");
-    for program in Program::ALL {
-        let _ = writeln!(
-            text,
-            "      {}: {{version: {}}}",
-            program.field(),
-            newest_release(program)
-        );
-    }
-    text.extend((!files.is_empty()).then_some("    files:\n"));
+    text.extend((!files.is_empty()).then_some("  machineConfig:\n    files:\n"));
     for (path, content) in files {
         let _ = writeln!(
             text,

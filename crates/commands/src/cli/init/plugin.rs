@@ -36,6 +36,11 @@ pub(super) struct Addon {
     pub document: String,
 }
 
+/// The line of `spec.addons` that leaves out an addon of the preset.
+pub(super) fn disabled(name: &str) -> String {
+    format!("  - {{name: {name}, disabled: true}}\n")
+}
+
 impl Plugin {
     /// Reads the value of `--cni`. `note` gets how the addon differs from the file.
     pub(super) fn read(given: &Path, note: impl Fn(&str)) -> Result<Self, String> {
@@ -77,10 +82,10 @@ impl Plugin {
     /// The content goes into an object with this `name`.
     pub(super) fn addon(&self, name: &str, namespace: &str) -> Result<Addon, Box<dyn Error>> {
         let (text, is_secret) = match self {
-            Self::None => return Ok(Addon::default()),
-            Self::Flannel => {
+            Self::Flannel => return Ok(Addon::default()),
+            Self::None => {
                 return Ok(Addon {
-                    entry: format!("  - {}\n", builtin::entry(BuiltinName::Flannel)),
+                    entry: disabled(builtin::entry_name(BuiltinName::Flannel)),
                     ..Addon::default()
                 });
             }

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::net::{IpAddr, SocketAddr};
 
 use ipnet::IpNet;
+use seedbed_core::crd::preset;
 use seedbed_core::crd::rules::{RESERVED_MACHINE_ENDS, RESERVED_MACHINE_NAMES};
 use seedbed_core::domain::{NodeName, show};
 use seedbed_core::resolve::fields::CRI_SOCKET;
@@ -126,23 +127,16 @@ impl Server<'_> {
         )
     }
 
-    /// The fields that kubeadm would find out on the machine.
+    /// The fields that kubeadm would find out on the machine, where the preset does not fit it.
     pub(super) fn detected(&self, serves: bool) -> Vec<(&'static str, Value)> {
         let socket = self.facts.runtime_sockets.first();
         let socket = socket.map(|path| format!("unix://{path}"));
         let socket = socket.filter(|socket| socket != CRI_SOCKET);
-        let resolv_conf = self
-            .facts
-            .runs_resolved
-            .then_some("/run/systemd/resolve/resolv.conf");
         let folders = Vec::from_iter(self.facts.ca_directories.iter().take(16));
+        let has_others = serves && !folders.is_empty() && folders != preset::CA_DIRECTORIES;
         let fields = [
             ("criSocket", json!(socket)),
-            ("resolvConf", json!(resolv_conf)),
-            (
-                "caDirectories",
-                json!((serves && !folders.is_empty()).then_some(folders)),
-            ),
+            ("caDirectories", json!(has_others.then_some(folders))),
         ];
         fields
             .into_iter()

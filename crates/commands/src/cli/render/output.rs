@@ -25,6 +25,8 @@ const RECORD: &str = ".seedbed-render.json";
 pub(super) const PKI: &str = "pki";
 /// Name of the file with objects for the workload cluster.
 const WORKLOAD_OBJECTS: &str = "workload-objects.yaml";
+/// Name of the file with the object itself, and all that its preset supplies.
+const EXPANDED: &str = "expanded.yaml";
 /// Suffixes of a machine's files, which are beside its folder.
 const JSON: &str = ".json";
 const USER_DATA: &str = ".user-data";
@@ -60,6 +62,8 @@ pub(super) struct RenderedObject {
     pub(super) machines: Vec<RenderedMachine>,
     /// YAML documents with its objects for the workload cluster, if there are any.
     pub(super) workload_objects: Option<String>,
+    /// The object as YAML, if a preset supplies fields of it.
+    pub(super) expanded: Option<String>,
 }
 
 /// One machine, or all machines of an open pool.
@@ -81,7 +85,7 @@ impl RenderedObject {
     /// file, it gets an underscore, which no machine's name has.
     pub(super) fn path_of(&self, machine: &RenderedMachine) -> String {
         let name = &machine.name;
-        let taken = [PKI, WORKLOAD_OBJECTS].contains(&name.as_str())
+        let taken = [PKI, WORKLOAD_OBJECTS, EXPANDED].contains(&name.as_str())
             || [JSON, USER_DATA, SPECIAL_MODES]
                 .iter()
                 .any(|end| name.ends_with(end));
@@ -101,8 +105,21 @@ impl RenderedObject {
             let paths: Vec<_> = ends.map(|end| format!("{path}{end}")).collect();
             paths
         });
-        let workload_objects = self.workload_objects.iter();
-        machines.chain(workload_objects.map(|_| self.path(WORKLOAD_OBJECTS)))
+        machines.chain(self.documents().map(|(path, _)| path))
+    }
+
+    /// The paths and texts of the files that belong to no machine.
+    fn documents(&self) -> impl Iterator<Item = (String, &String)> {
+        let all = [
+            (WORKLOAD_OBJECTS, &self.workload_objects),
+            (EXPANDED, &self.expanded),
+        ];
+        all.into_iter()
+            .filter_map(|(name, text)| Some((self.path(name), text.as_ref()?)))
+    }
+
+    pub(super) fn expanded_path(&self) -> Option<String> {
+        self.expanded.as_ref().map(|_| self.path(EXPANDED))
     }
 }
 
@@ -243,9 +260,8 @@ impl Output {
             for machine in &object.machines {
                 self.write_machine(&object.path_of(machine), machine)?;
             }
-            if let Some(text) = &object.workload_objects {
-                let path = self.folder.join(object.path(WORKLOAD_OBJECTS));
-                write_file(&path, 0o600, text.as_bytes())?;
+            for (path, text) in object.documents() {
+                write_file(&self.folder.join(path), 0o600, text.as_bytes())?;
             }
         }
         self.write_record(&now)

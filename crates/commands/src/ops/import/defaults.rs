@@ -104,6 +104,8 @@ fn resolved(spec: ControlPlaneSpec) -> Option<Resolved> {
 /// The shortest valid spec with profile Kubeadm.
 fn plain() -> ControlPlaneSpec {
     ControlPlaneSpec {
+        preset: None,
+        supplied: seedbed_core::crd::Supplied::default(),
         version: DEFAULT_VERSION.to_string(),
         endpoint: Some(Endpoint {
             host: "api.example.net".to_owned(),
@@ -119,6 +121,8 @@ fn plain() -> ControlPlaneSpec {
 /// A spec with profile Kubeadm and nothing else.
 pub(super) fn empty() -> ControlPlaneSpec {
     ControlPlaneSpec {
+        preset: None,
+        supplied: seedbed_core::crd::Supplied::default(),
         version: String::new(),
         cluster_name: None,
         endpoint: None,

@@ -2,8 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kube::Resource;
+use kube::{Resource, ResourceExt};
 use seedbed_core::domain::{elements, sha256_hex};
+use seedbed_core::json_text;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
@@ -27,10 +29,12 @@ pub(super) fn trees(manifest: &Manifest) -> Vec<(String, Value)> {
     all.map(|(title, object)| (title, tree(&object))).collect()
 }
 
+/// With what presets supply, so that raising one shows as the fields that change.
 fn objects(manifest: &Manifest) -> Vec<(String, Value)> {
     fn entry<K: Resource<DynamicType = ()> + Serialize>(object: &K) -> (String, Value) {
         (title(object), json!(object))
     }
+    let manifest = manifest.expanded();
     (manifest.control_planes.iter().map(entry))
         .chain(manifest.etcd_clusters.iter().map(entry))
         .chain(manifest.node_pools.iter().map(entry))
@@ -131,14 +135,19 @@ impl Seen {
 
     /// For somebody without a record: whatever was not applied from a file counts as a later change.
     pub(crate) fn last_applied(manifest: &Manifest) -> Self {
-        let mut objects = objects(manifest);
-        for (_, object) in objects.iter_mut().filter(|(_, it)| it["kind"] != "Secret") {
-            let noted = object["metadata"]["annotations"][LAST_APPLIED].as_str();
-            if let Some(noted) = noted.and_then(|text| serde_json::from_str(text).ok()) {
-                *object = noted;
+        fn as_applied<K: ResourceExt + DeserializeOwned>(object: &mut K) {
+            let noted = object.annotations().get(LAST_APPLIED);
+            if let Some(Ok(applied)) = noted.map(|text| json_text::from_slice(text.as_bytes())) {
+                *object = applied;
             }
         }
-        Self::of_objects(objects)
+        let mut applied = manifest.clone();
+        applied.control_planes.iter_mut().for_each(as_applied);
+        applied.etcd_clusters.iter_mut().for_each(as_applied);
+        applied.node_pools.iter_mut().for_each(as_applied);
+        applied.config_maps.values_mut().for_each(as_applied);
+        applied.follow_presets();
+        Self::of(&applied)
     }
 
     fn of_objects(objects: Vec<(String, Value)>) -> Self {

@@ -18,7 +18,11 @@ pub(super) async fn check_kernels(
     is_new: impl Fn(&Host) -> bool,
 ) -> Result<()> {
     let (addon, needs) = (BuiltinName::NetworkPolicies, Needs::default());
-    if !builtin::has(&site.object().spec, addon) || options.ignore.contains(&Check::Modules) {
+    let spec = &site.object().spec;
+    // For a preset's addon, the checks only warn: nobody has asked for it.
+    let is_supplied =
+        (spec.supplied.fields()).any(|(_, entry)| entry["builtin"]["name"] == addon.as_str());
+    if !builtin::has(spec, addon) || is_supplied || options.ignore.contains(&Check::Modules) {
         return Ok(());
     }
     let mut hosts = Vec::from_iter(site.hosts.iter().filter(|host| is_new(host)));

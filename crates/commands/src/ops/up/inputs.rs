@@ -78,7 +78,7 @@ impl Found {
     /// Addons whose content the files lack.
     fn sources(&mut self, manifest: &Manifest, is_new: bool) {
         let given: BTreeSet<&str> = manifest.addons().map(|(name, _)| name).collect();
-        let addons = manifest.control_planes[0].spec.addons.iter().flatten();
+        let addons = manifest.control_planes[0].spec.enabled_addons();
         for addon in addons.filter(|addon| !given.contains(&*addon.name)) {
             for source in addon.content_from.iter().flat_map(source_references) {
                 let start = format!("spec.addons[{}] needs {source}", addon.name);

@@ -93,7 +93,7 @@ impl Keyed for ControlPlane {
     }
 
     fn immutable(&self) -> BTreeMap<String, String> {
-        let spec = serde_json::to_value(&self.spec).unwrap_or_default();
+        let spec = serde_json::to_value(self.spec.expanded()).unwrap_or_default();
         let mut values = values(
             &spec,
             &[

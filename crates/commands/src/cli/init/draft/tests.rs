@@ -6,6 +6,7 @@ use seedbed_core::workload::addon;
 
 use super::*;
 use crate::cli::{manifest, objects};
+use crate::deliver::facts::Facts;
 use crate::ops::manifest::Manifest;
 
 /// The manifest and the notes for servers with these facts, all reached as `ubuntu@host`. The last one is a worker.
@@ -84,10 +85,6 @@ fn every_node_gets_an_address_that_the_others_can_reach() {
             })
         })?;
         let spec = json!(written.control_planes[0].spec);
-        assert_eq!(
-            spec["machines"][1]["address"],
-            spec["machines"][1]["kubeletExtraArgs"][0]["value"]
-        );
         assert_eq!(
             spec["network"]["podCIDRs"][0], "172.28.0.0/16",
             "there is a route to 10.0.0.0/8"
@@ -269,7 +266,7 @@ fn another_plugin_arrives_whole_whatever_its_size() {
         })
         .unwrap();
         crate::ops::apply::check(&written).unwrap();
-        let (_, content) = written.addons().next().unwrap();
+        let (_, content) = written.addons().last().unwrap();
         assert_eq!(addon::objects(&content).unwrap().len(), 1);
         assert_eq!(
             (content == text.as_bytes(), written.secrets.len()),
@@ -284,7 +281,7 @@ fn another_plugin_arrives_whole_whatever_its_size() {
         })
     })
     .unwrap();
-    assert!(written.control_planes[0].spec.addons.is_none() && written.config_maps.is_empty());
+    assert!(written.addons().next().is_none() && written.config_maps.is_empty());
 }
 
 #[test]
@@ -299,7 +296,7 @@ fn machines_get_what_kubeadm_would_detect() {
     let spec = spec("10.96.0.10", &[1, 2, 3, 4, 5].map(server));
     let first = json!({
         "name": "node-1", "address": "10.96.0.1", "externalAddress": "192.0.2.1", "ssh": {"destination": "ubuntu@host"},
-        "criSocket": "unix:///var/run/crio/crio.sock", "resolvConf": "/run/systemd/resolve/resolv.conf",
+        "criSocket": "unix:///var/run/crio/crio.sock", "resolvConf": preset::RESOLV_CONF,
         "caDirectories": ["/etc/pki/ca-trust"],
     });
     assert_eq!(json!(spec.machines[0]), first);
