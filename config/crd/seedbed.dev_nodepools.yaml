@@ -1036,6 +1036,9 @@ spec:
                       required:
                       - version
                       type: object
+                    cordoned:
+                      description: Somebody else than Seedbed has cordoned its Node, so nothing repairs the machine over SSH.
+                      type: boolean
                     diskPressure:
                       description: True while its Node has the taint of a full disk.
                       type: boolean

@@ -3,9 +3,16 @@
 use seedbed::controllers::etcd_cluster::BackupRecord;
 use seedbed::crd::{EtcdCluster, Ledger};
 use seedbed::membership::{FoundingFacts, FoundingStep, LedgerRecord, founding_step};
+use seedbed::objects::delivery::Report;
 use seedbed::tokens::PoolTokens;
 
 pub fn run(data: &[u8]) {
+    // Whoever may edit an object can write the delivery's reports, from which the ledger's attempts follow.
+    let read = |text: &str| Report::read(text, jiff::Timestamp::MIN);
+    if let Some(report) = str::from_utf8(data).ok().and_then(read) {
+        let again = read(&report.text()).expect("what is written can be read");
+        assert_eq!((report.state, report.until), (again.state, again.until));
+    }
     if let Ok(record) = serde_json::from_slice::<BackupRecord>(data) {
         let text = serde_json::to_vec(&record).expect("it can be written");
         let again: BackupRecord = serde_json::from_slice(&text).expect("and read");

@@ -384,6 +384,9 @@ pub struct WorkerStatus {
     /// True while its Node has the taint of a full disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_pressure: Option<bool>,
+    /// Somebody else than Seedbed has cordoned its Node, so nothing repairs the machine over SSH.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cordoned: Option<bool>,
     /// Version of its kubelet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]

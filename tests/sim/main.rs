@@ -21,6 +21,7 @@ mod api;
 mod boots;
 mod command;
 mod days;
+mod delivery;
 mod etcd;
 #[path = "../support/etcd_access.rs"]
 mod etcd_access;

@@ -50,6 +50,9 @@ struct State {
     /// How often a script has changed it.
     deliveries: usize,
     lacks_nft_queue: bool,
+    /// It is blank, and not turned on.
+    is_absent: bool,
+    is_kubelet_masked: bool,
 }
 
 fn name_of(destination: &str) -> String {
@@ -73,6 +76,16 @@ impl Servers {
     pub fn remove_nft_queue(&self, name: &str) {
         let mut states = self.states.lock().unwrap();
         states.entry(name.to_owned()).or_default().lacks_nft_queue = true;
+    }
+
+    pub fn set_absent(&self, name: &str, is_absent: bool) {
+        let mut states = self.states.lock().unwrap();
+        states.entry(name.to_owned()).or_default().is_absent = is_absent;
+    }
+
+    pub fn set_kubelet_masked(&self, name: &str, is_masked: bool) {
+        let mut states = self.states.lock().unwrap();
+        states.entry(name.to_owned()).or_default().is_kubelet_masked = is_masked;
     }
 
     /// How often a script has changed each server.
@@ -108,7 +121,8 @@ impl Servers {
             }
             include_str!("../../crates/commands/src/deliver/probe.sh") => {}
             include_str!("../../crates/commands/src/deliver/repair.sh") => {
-                return repair(world.machines.get_mut(&name), arguments);
+                let masked = lines("masked", state.is_kubelet_masked.then_some("kubelet"));
+                return masked + &repair(world.machines.get_mut(&name), arguments);
             }
             include_str!("../../crates/commands/src/deliver/erase.sh") => {
                 world.machines.remove(&name);
@@ -167,12 +181,25 @@ impl Servers {
 #[async_trait]
 impl Transport for Servers {
     async fn connect(&self, destination: &str, _: bool) -> Result<(), SshError> {
-        match self.world.lock().machines.get(&name_of(destination)) {
-            Some(machine) if !machine.answers() => Err(SshError::Connect(
+        let name = name_of(destination);
+        let is_off = self
+            .world
+            .lock()
+            .machines
+            .get(&name)
+            .is_some_and(|machine| !machine.answers());
+        let is_absent = self
+            .states
+            .lock()
+            .unwrap()
+            .get(&name)
+            .is_some_and(|state| state.is_absent);
+        match is_off || is_absent {
+            true => Err(SshError::Connect(
                 destination.to_owned(),
                 "no route".to_owned(),
             )),
-            _ => Ok(()),
+            false => Ok(()),
         }
     }
 

@@ -11,25 +11,28 @@ use serde::Serialize;
 
 use crate::probes::Probes;
 use crate::rules::{Object, of_etcd_cluster, unless_stale};
-use crate::{Flags, Outcome, Shell, Verdict, find, is_false, message, progress};
+use crate::{Flags, Outcome, Phase, Shell, Verdict, find, is_false, message};
 
 pub fn verdict(cluster: &EtcdCluster, probes: &Probes, flags: &Flags, now: Timestamp) -> Verdict {
-    let (status, conditions) = (cluster.status.as_ref(), conditions(cluster));
+    let conditions = conditions(cluster);
     let object = Object {
         object: cluster,
         noun: "the etcd cluster",
         conditions,
-        progress: progress(
-            cluster,
-            status.and_then(|status| status.observed_generation),
-            conditions,
-        ),
+        progress: progress(cluster),
         shell: &Shell::in_seed(cluster, flags),
     };
     let findings = unless_stale(of_etcd_cluster(&object, now), &object, probes, now);
     let mut verdict = Verdict::of(findings, object.progress, conditions);
     state(cluster).clone_into(&mut verdict.summary.is);
     verdict
+}
+
+/// What the operator does with the cluster, whatever its health.
+pub fn progress(cluster: &EtcdCluster) -> Phase {
+    let status = cluster.status.as_ref();
+    let observed = status.and_then(|status| status.observed_generation);
+    crate::progress(cluster, observed, conditions(cluster))
 }
 
 /// Its members in a few words.

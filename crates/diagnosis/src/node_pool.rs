@@ -44,7 +44,8 @@ pub(crate) fn conditions(pool: &NodePool) -> &[Condition] {
         .map_or(&[], |status| &status.conditions)
 }
 
-pub(crate) fn progress(pool: &NodePool) -> Phase {
+/// What the operator does with the pool, whatever its health.
+pub fn progress(pool: &NodePool) -> Phase {
     let observed = pool
         .status
         .as_ref()

@@ -42,6 +42,9 @@ pub fn row(
         api_server_ready: Some(api_server_ready),
         node_ready: Some(node.is_some_and(|node| node.ready)),
         kubelet_down: is_kubelet_down.then_some(true),
+        cordoned: node
+            .is_some_and(NodeView::is_cordoned_by_others)
+            .then_some(true),
         disk_pressure: node
             .is_some_and(NodeView::has_disk_pressure)
             .then_some(true),

@@ -1605,6 +1605,9 @@ spec:
                       format: date-time
                       maxLength: 40
                       type: string
+                    cordoned:
+                      description: Somebody else than Seedbed has cordoned its Node, so nothing repairs the machine over SSH.
+                      type: boolean
                     diskPressure:
                       description: True while its Node has the taint of a full disk.
                       type: boolean

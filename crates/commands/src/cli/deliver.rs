@@ -1,15 +1,18 @@
 //! `seedbed deliver`: sets up machines that run already, from their Secrets in the seed.
 
 use std::error::Error;
+use std::rc::Rc;
 
 use clap::Args;
 use kube::Api;
+use seedbed_clients::own_image;
 
 use super::args::SshConfig;
 use super::inventory::Inventory;
 use super::seed;
 use crate::context::Context;
-use crate::deliver::{Delivery, Options, Target};
+use crate::deliver::{Delivery, Options, Program, Target};
+use crate::ops::delivery::Watcher;
 
 /// Set up running machines over SSH.
 ///
@@ -24,6 +27,10 @@ pub(super) struct Deliver {
     /// Machines of its spec. Default: all but spares.
     #[arg(value_name = "MACHINE")]
     machines: Vec<String>,
+
+    /// Keep setting up and repairing all machines of the namespace, and report on their objects. The chart's delivery runs this.
+    #[arg(long, conflicts_with_all = ["name", "check", "again", "ignore", "ask_sudo_password"])]
+    watch: bool,
 
     /// Only check the machines.
     #[arg(long)]
@@ -45,6 +52,9 @@ pub(super) struct Deliver {
 }
 
 pub(super) async fn deliver(context: &Context, args: Deliver) -> Result<(), Box<dyn Error>> {
+    if args.watch {
+        return watch(context, args).await;
+    }
     let (client, namespace, name) =
         seed::choose(context, args.name.as_deref(), args.namespace.as_deref()).await?;
     let inventory = Inventory::find(&client, &namespace, &name).await?;
@@ -85,5 +95,22 @@ pub(super) async fn deliver(context: &Context, args: Deliver) -> Result<(), Box<
     for host in delivery.run().await? {
         inventory.rejoined(context, &secrets, host).await?;
     }
+    Ok(())
+}
+
+async fn watch(context: &Context, args: Deliver) -> Result<(), Box<dyn Error>> {
+    let (client, namespace) = seed::connect(context, args.namespace).await?;
+    let mut program = Program::read(args.options.binary.as_deref())?;
+    if let Some(image) = own_image::get().or_else(own_image::from_environment) {
+        program.stand_in_for(image);
+    }
+    let watcher = Watcher {
+        context,
+        client,
+        namespace,
+        program: Rc::new(program),
+        open_ssh: &|context| args.ssh.open(context),
+    };
+    Box::pin(watcher.run()).await;
     Ok(())
 }

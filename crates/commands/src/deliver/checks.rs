@@ -13,7 +13,7 @@ use super::{Program, Target};
 #[cfg(test)]
 mod tests;
 
-/// A check that `--ignore` can name.
+/// A check that `--ignore` or `seedbed.dev/ignore-preflight` can name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Check {
     Systemd,
@@ -205,8 +205,7 @@ impl Machine<'_> {
     }
 
     fn takes_image(&mut self, program: Option<&Program>) {
-        let (facts, needs) = (self.facts, &self.target.needs);
-        let lacking = self.target.lacking_image(facts);
+        let lacking = self.target.lacking_image(self.facts);
         let Some((image, program)) = lacking.zip(program) else {
             return;
         };
@@ -217,9 +216,7 @@ impl Machine<'_> {
                 program.image
             )
         });
-        let gets_ctr = needs.installs && needs.configures_containerd;
-        let has_ctr = gets_ctr || facts.programs.contains("ctr");
-        let unfit = program.unfit_for(&facts.architecture, &facts.glibc, has_ctr);
+        let unfit = self.target.unfit_for(program, self.facts);
         if let Some(text) = unfit.or(other) {
             self.note(None, false, text);
         }
@@ -386,7 +383,7 @@ impl Machine<'_> {
         }
         if needs.installs {
             wanted.extend([&["tar"][..], &["gzip"]]);
-        } else if self.target.own_image().is_some() {
+        } else if self.target.lacking_image(facts).is_some() {
             wanted.push(&["tar"]);
         }
         for any in wanted.into_iter().filter(|any| !any.iter().any(has)) {
@@ -443,9 +440,7 @@ impl Machine<'_> {
 
     fn network(&mut self) {
         let (host, facts, needs) = (&self.target.host, self.facts, &self.target.needs);
-        if facts.nameservers.iter().any(IpAddr::is_loopback)
-            || (facts.lacks_resolv_conf && needs.resolv_conf.as_deref() != Some(""))
-        {
+        if facts.nameservers.iter().any(IpAddr::is_loopback) || facts.lacks_resolv_conf {
             let other = match facts.runs_resolved {
                 true => "/run/systemd/resolve/resolv.conf",
                 false => "a file with servers that pods can reach",

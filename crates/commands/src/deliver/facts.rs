@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 use jiff::Timestamp;
+use seedbed_core::crd::preset;
 use seedbed_core::machine_config::script::{Needs, PROGRESS};
 
 use super::output::{Value, script_output};
@@ -65,6 +66,8 @@ script_output! {
         ca_directories: Vec<String> = "ca-directory",
         identity: Option<String> = "identity",
         progress: Option<String> = "progress",
+        /// When its script has noted that, which tells one run from the next.
+        progress_time: Option<u64> = "progress-time",
         founding_note: Option<String> = "founding",
         has_kubernetes: bool = "kubernetes",
         has_agent: bool = "agent",
@@ -83,7 +86,12 @@ impl Facts {
 
 /// Asks a machine about itself, and about what a script `needs`.
 pub(super) async fn ask(session: &Session, needs: &Needs) -> Result<Facts, SshError> {
-    let resolv_conf = needs.resolv_conf.as_deref().unwrap_or("/etc/resolv.conf");
+    let resolv_conf = match needs.resolv_conf.as_deref() {
+        // The link exists only once the kubelet has started.
+        Some(preset::RESOLV_CONF) => "",
+        Some("") => "/dev/null",
+        given => given.unwrap_or("/etc/resolv.conf"),
+    };
     let shared = needs.virtual_ip.map(|address| address.to_string());
     let arguments = [
         &needs.identity.path,

@@ -1,5 +1,6 @@
 # Prints what a machine is like, as lines "@NAME VALUE", and changes nothing.
-# Arguments: the CA's certificate, the file with the first boot's progress, the kubelet's resolv.conf, the virtual IP or "".
+# Arguments: the CA's certificate, the file with the first boot's progress, the kubelet's resolv.conf or "" for the one that a
+# preset links to, the virtual IP or "".
 # shellcheck shell=sh
 fact() { echo "@$*"; }
 each() { while read -r value; do fact "$1" "$value"; done; }
@@ -61,14 +62,19 @@ grep -qw overlay /proc/filesystems || modprobe -nq overlay || fact missing-modul
 [ -d /proc/sys/net/bridge ] || modprobe -nq br_netfilter || fact missing-module br_netfilter
 for module in nf_conntrack vxlan; do [ -d /sys/module/$module ] || modprobe -nq $module || fact missing-module $module; done
 [ -d /sys/module/nft_queue ] || modprobe -nq nft_queue || fact missing-nft-queue yes
-! systemctl is-active -q systemd-resolved || [ ! -e /run/systemd/resolve/resolv.conf ] || fact resolved yes
-if [ -e "$3" ]; then awk '$1 == "nameserver" { print $2 }' "$3" | each nameserver; else fact missing-resolv-conf yes; fi
+resolv_conf=/etc/resolv.conf
+if systemctl is-active -q systemd-resolved && [ -e /run/systemd/resolve/resolv.conf ]; then
+    fact resolved yes
+    resolv_conf=/run/systemd/resolve/resolv.conf
+fi
+resolv_conf=${3:-$resolv_conf}
+if [ -e "$resolv_conf" ]; then awk '$1 == "nameserver" { print $2 }' "$resolv_conf" | each nameserver; else fact missing-resolv-conf yes; fi
 for folder in /etc/ca-certificates /etc/pki/ca-trust /etc/pki/tls/certs /usr/local/share/ca-certificates /usr/share/ca-certificates; do
     [ ! -d $folder ] || fact ca-directory $folder
 done
 
 [ ! -e "$1" ] || fact identity "$(sed '/^-----END/q' "$1" | sha256sum | head -c 64)"
-[ ! -e "$2" ] || fact progress "$(cat "$2")"
+[ ! -e "$2" ] || { fact progress "$(cat "$2")" && fact progress-time "$(stat -c %Y "$2")"; }
 [ ! -e "${2%/*}/founding" ] || fact founding "$(cat "${2%/*}/founding")"
 for file in /etc/kubernetes/kubelet.conf /etc/kubernetes/manifests/*; do [ ! -e "$file" ] || fact kubernetes "$file"; done
 [ ! -e /etc/kubernetes/manifests/seedbed-agent.yaml ] || fact agent yes

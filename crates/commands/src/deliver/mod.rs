@@ -1,8 +1,8 @@
-//! Sets up machines that run already, over the user's own `ssh`. Only commands use this: the operator has no SSH.
+//! Sets up machines that run already, over the user's own `ssh`. Commands and the delivery use this: the operator has no SSH.
 //!
 //! `facts` asks a machine without changing it, `checks` judges the answers, and `run` has systemd run the script of its machine
 //! config. `probe` tries the ways between machines, and to the internet. `program` is the binary from which a machine makes Seedbed's image. `trouble` finds out why Kubernetes does
-//! not come up, and `repair` restores what a machine has lost. What runs on machines is in the `.sh` files, and
+//! not come up, and `repair` restores what a machine has lost. `unattended` has the outcome for each machine as data. What runs on machines is in the `.sh` files, and
 //! `output` reads what they print.
 
 mod checks;
@@ -16,6 +16,7 @@ pub(crate) mod repair;
 mod run;
 mod ssh;
 pub(crate) mod trouble;
+pub(crate) mod unattended;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,6 +25,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 
 use futures::{StreamExt, stream};
+use seedbed_clients::kube_ext::call::with_causes;
 use seedbed_core::domain::show;
 use seedbed_core::machine::node::REGISTER;
 use seedbed_core::machine_config::script::{Identity, Needs, PROGRESS};
@@ -106,6 +108,8 @@ pub(crate) struct Target {
     pub network: Rc<Network>,
     script: Zeroizing<String>,
     needs: Needs,
+    /// The binary of the operator's image, which the machine then need not pull.
+    offered: Option<Rc<Program>>,
 }
 
 impl Target {
@@ -128,7 +132,14 @@ impl Target {
             network: Rc::clone(network),
             script: Zeroizing::default(),
             needs,
+            offered: None,
         }
+    }
+
+    /// Has the machine make the image of `program`, if its agent runs from that.
+    pub(crate) fn offer(&mut self, program: &Rc<Program>) {
+        self.needs.images.retain(|image| *image != program.image);
+        self.offered = Some(Rc::clone(program));
     }
 
     /// The image that no registry has, if its agent runs from one.
@@ -137,10 +148,21 @@ impl Target {
         image.filter(|image| image.starts_with(REPOSITORY))
     }
 
-    /// That image, if the machine does not have it.
+    /// That image or the offered one, if the machine does not have it. One that cannot make the offered image pulls it.
     fn lacking_image(&self, facts: &Facts) -> Option<&str> {
-        self.own_image()
-            .filter(|image| !facts.images.contains(*image))
+        let offered = self.offered.as_deref().filter(|program| {
+            self.needs.agent_image.as_ref() == Some(&program.image)
+                && self.unfit_for(program, facts).is_none()
+        });
+        let image = self.own_image().or(offered.map(|program| &*program.image));
+        image.filter(|image| !facts.images.contains(*image))
+    }
+
+    /// Why the machine cannot make an image of `program`.
+    fn unfit_for(&self, program: &Program, facts: &Facts) -> Option<String> {
+        let gets_ctr = self.needs.installs && self.needs.configures_containerd;
+        let has_ctr = gets_ctr || facts.programs.contains("ctr");
+        program.unfit_for(&facts.architecture, &facts.glibc, has_ctr)
     }
 }
 
@@ -179,7 +201,7 @@ pub(crate) enum DeliverError {
 /// Machines that have passed the checks.
 pub(crate) struct Delivery<'a> {
     machines: Vec<(&'a Target, Session, Facts)>,
-    program: Option<Program>,
+    program: Option<Rc<Program>>,
     again: bool,
 }
 
@@ -196,23 +218,26 @@ impl<'a> Delivery<'a> {
         let machines = targets.iter().zip(answers);
         let machines: Vec<_> = machines.map(|(of, (at, facts))| (of, at, facts)).collect();
         let lacks_image = (machines.iter()).any(|(of, _, facts)| of.lacking_image(facts).is_some());
-        let program = lacks_image.then(|| Program::read(options.binary.as_deref()));
-        let program = program.transpose().map_err(DeliverError::Program)?;
-        let seen: Vec<_> = machines.iter().map(|(of, _, facts)| (*of, facts)).collect();
-        let mut findings = checks::check(&seen, program.as_ref(), options.again);
+        let program = lacks_image.then(|| Program::read(options.binary.as_deref()).map(Rc::new));
         let delivery = Self {
             machines,
-            program,
+            program: program.transpose().map_err(DeliverError::Program)?,
             again: options.again,
         };
+        report(&ssh.context, &delivery.findings(ssh).await, &options.ignore)?;
+        Ok(delivery)
+    }
+
+    async fn findings(&self, ssh: &Ssh) -> Vec<Finding> {
+        let seen = Vec::from_iter(self.machines.iter().map(|(of, _, facts)| (*of, facts)));
+        let mut findings = checks::check(&seen, self.program.as_deref(), self.again);
         // With a wrong address, the traffic would go to a stranger.
         let is_unknown =
             |finding: &Finding| !finding.is_warning && finding.check == Some(Check::Address);
         if !findings.iter().any(is_unknown) {
-            findings.extend(delivery.probe(ssh).await);
+            findings.extend(self.probe(ssh).await);
         }
-        report(&ssh.context, &findings, &options.ignore)?;
-        Ok(delivery)
+        findings
     }
 
     /// Tries whether the machines that are to be set up reach the others, and what they download. Of the others, those that are
@@ -321,7 +346,7 @@ impl<'a> Delivery<'a> {
                 .for_each(|line| session.context.say(name, line));
         }
         let lacks = target.lacking_image(facts).is_some();
-        let program = self.program.as_ref().filter(|_| lacks);
+        let program = self.program.as_deref().filter(|_| lacks);
         if stage == Stage::Done && target.node == NodeState::Missing {
             // Without a network plugin's settings, it has never had pods with addresses.
             if !old.is_empty() {
@@ -335,7 +360,12 @@ impl<'a> Delivery<'a> {
                 name,
                 &target.script,
                 program,
-                if self.again { "again" } else { "" },
+                // A script that was still running at the check may have failed since, and nobody has asked to repeat that.
+                if self.again && stage == Stage::Failed {
+                    "again"
+                } else {
+                    ""
+                },
             )
             .await?;
         }
@@ -390,34 +420,30 @@ pub(crate) async fn ask<'a>(
     ssh: &Ssh,
     hosts: impl Iterator<Item = (&'a Host, &'a Needs)> + Clone,
 ) -> Result<Vec<(Session, Facts)>, DeliverError> {
-    ssh.connect_all(hosts.clone().map(|(host, _)| host)).await;
-    let ask = async |(host, needs): (&Host, &Needs)| {
-        let asked = async {
-            let session = ssh.connect(&host.destination).await?;
-            let facts = facts::ask(&session, needs).await?;
-            Ok((session, facts))
-        };
-        asked.await.map_err(|error: SshError| {
-            format!(
-                "  {}: {}",
-                host.name,
-                seedbed_clients::kube_ext::call::with_causes(&error)
-            )
-        })
-    };
-    let answers: Vec<_> = stream::iter(hosts)
-        .map(ask)
-        .buffered(AT_ONCE)
-        .collect()
-        .await;
-    let failures: Vec<&str> = answers
-        .iter()
-        .filter_map(|answer| Some(&**answer.as_ref().err()?))
-        .collect();
+    let answers = ask_each(ssh, hosts.clone()).await;
+    let failures = hosts.zip(&answers).filter_map(|((host, _), answer)| {
+        let why = with_causes(answer.as_ref().err()?);
+        Some(format!("  {}: {why}", host.name))
+    });
+    let failures = Vec::from_iter(failures);
     if !failures.is_empty() {
         return Err(DeliverError::Checks(failures.join("\n")));
     }
     Ok(answers.into_iter().flatten().collect())
+}
+
+async fn ask_each<'a>(
+    ssh: &Ssh,
+    hosts: impl Iterator<Item = (&'a Host, &'a Needs)> + Clone,
+) -> Vec<Result<(Session, Facts), SshError>> {
+    ssh.connect_all(hosts.clone().map(|(host, _)| host)).await;
+    let ask = async |(host, needs): (&Host, &Needs)| {
+        let session = ssh.connect(&host.destination).await?;
+        let facts = facts::ask(&session, needs).await?;
+        Ok((session, facts))
+    };
+    let answers = stream::iter(hosts).map(ask).buffered(AT_ONCE);
+    answers.collect().await
 }
 
 /// Connects to a machine, and makes sure that it is the one that the spec means. With an `identity`, it must run no other cluster.

@@ -290,6 +290,10 @@ impl Link {
     }
 
     async fn log_in(&self, may_prompt: bool) -> Result<(), SshError> {
+        // Otherwise a second try would only fail again, and keep its reason out of the error.
+        let can_prompt =
+            File::open("/dev/tty").is_ok() || std::env::var_os("SSH_ASKPASS").is_some();
+        let may_prompt = may_prompt && can_prompt;
         let limit = format!("ConnectTimeout={}", self.connect_timeout.as_secs());
         let quiet = ["-o", "BatchMode=yes", "-o", &limit];
         let mut ssh = self.command(if may_prompt { &[] } else { &quiet });
@@ -308,7 +312,8 @@ impl Link {
         let mut said = Vec::new();
         File::open(path)?.take(LINE_BYTES).read_to_end(&mut said)?;
         let said = String::from_utf8_lossy(&said);
-        if !may_prompt
+        if can_prompt
+            && !may_prompt
             && (said.contains("Permission denied") || said.contains("Host key verification failed"))
         {
             return Err(SshError::Prompt);

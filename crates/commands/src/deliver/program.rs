@@ -45,7 +45,9 @@ impl Program {
         let path = path.map_or_else(std::env::current_exe, |path| Ok(path.to_owned()));
         let path =
             path.map_err(|error| format!("cannot find this program: {error}; give --binary"))?;
-        let mut bytes = Vec::new();
+        // Growing would take twice the memory, and the delivery has a limit.
+        let size = path.metadata().map_or(0, |file| file.len().min(MOST_BYTES));
+        let mut bytes = Vec::with_capacity(usize::try_from(size).unwrap_or_default());
         let read = File::open(&path).and_then(|file| file.take(MOST_BYTES).read_to_end(&mut bytes));
         read.map_err(|error| format!("--binary {} cannot be read: {error}", path.display()))?;
         let Some((architecture, glibc)) = needs(&bytes) else {
@@ -63,6 +65,14 @@ impl Program {
             architecture,
             glibc,
         })
+    }
+
+    /// Makes it the binary of an `image` in a registry. containerd can import neither a digest, nor a name that it would expand.
+    pub(crate) fn stand_in_for(&mut self, image: String) {
+        let registry = image.split_once('/').map_or("", |(registry, _)| registry);
+        if registry.contains(['.', ':']) && !image.contains('@') && !image.starts_with(REPOSITORY) {
+            self.image = image;
+        }
     }
 
     /// Why a machine cannot make the image, and the fix. `has_ctr` also holds for one that is about to install containerd.

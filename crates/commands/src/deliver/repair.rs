@@ -29,6 +29,7 @@ script_output! {
         /// `None`: the hostname does not decide it.
         node_name: Option<String> = "node-name",
         missing_programs: Vec<String> = "missing",
+        masked: BTreeSet<String> = "masked",
         stopped: BTreeSet<String> = "stopped",
         hung: BTreeSet<String> = "hung",
     }
@@ -103,9 +104,19 @@ pub(crate) async fn examine<'a>(ssh: &Ssh, targets: &'a [Target]) -> Vec<Examine
     all.into_iter().flatten().collect()
 }
 
+/// The first unit that somebody has masked. They are at work on the machine, or want it to stay out.
+fn masked(symptoms: &Symptoms) -> Option<&'static str> {
+    UNITS
+        .into_iter()
+        .find(|unit| symptoms.masked.contains(*unit))
+}
+
 /// What a machine needs, in order. Only one that Seedbed `installs` programs on is known to need all of them.
 fn repairs(symptoms: &Symptoms, installs: bool) -> Vec<Repair> {
     let mut repairs = Vec::new();
+    if masked(symptoms).is_some() {
+        return repairs;
+    }
     let (missing, hung) = (&symptoms.missing_programs, &symptoms.hung);
     if installs && !missing.is_empty() {
         repairs.push(Repair::Install(untrusted(&missing.join(", "), 300)));
@@ -137,6 +148,11 @@ impl Examined<'_> {
         repairs(&self.symptoms, self.target.needs.installs)
     }
 
+    /// Why it is left alone, for people.
+    pub(crate) fn masked(&self) -> Option<String> {
+        masked(&self.symptoms).map(|unit| format!("{unit} is masked, so the machine is left alone"))
+    }
+
     pub(crate) fn lacks_kubelet(&self) -> bool {
         let missing = &self.symptoms.missing_programs;
         self.target.needs.installs && missing.iter().any(|program| program == "kubelet")
@@ -147,7 +163,7 @@ impl Examined<'_> {
         self.symptoms.api_server
     }
 
-    /// Makes its repairs. `installation` is the script for its programs.
+    /// Makes its repairs, once. `installation` is the script for its programs.
     pub(crate) async fn repair(&mut self, installation: &str) -> Result<(), SshError> {
         let (name, repairs) = (&self.target.host.name, self.repairs());
         for repair in &repairs {
@@ -165,17 +181,24 @@ impl Examined<'_> {
             }?;
         }
         if !repairs.is_empty() {
+            self.symptoms = Symptoms {
+                agent_image: self.symptoms.agent_image.take(),
+                api_server: self.symptoms.api_server,
+                ..Symptoms::default()
+            };
             // containerd may not have listed its images.
             self.facts = facts::ask(&self.session, &self.target.needs).await?;
         }
         Ok(())
     }
 
-    /// The image of its agent, if the machine has lost that and no registry has it.
+    /// The image of its agent, if the machine has lost that and gets it from here.
     pub(crate) fn lost_image(&self) -> Option<&str> {
         let (image, images) = (self.symptoms.agent_image.as_deref()?, &self.facts.images);
-        (image.starts_with(REPOSITORY) && !images.is_empty() && !images.contains(image))
-            .then_some(image)
+        let offered = self.target.offered.as_ref();
+        let is_ours =
+            image.starts_with(REPOSITORY) || offered.is_some_and(|program| program.image == image);
+        (is_ours && !images.is_empty() && !images.contains(image)).then_some(image)
     }
 
     /// Imports the image of `program`. That stands in for a `lost` image of an older build, until the agent has updated itself.
@@ -223,6 +246,10 @@ mod tests {
     fn what_is_not_ours_is_left_alone() {
         assert_eq!(
             of("@missing runc, @stopped sshd, @node-name other", false),
+            []
+        );
+        assert_eq!(
+            of("@masked kubelet, @stopped kubelet, @hung agent", true),
             []
         );
         assert_eq!(of("@machine cp-1, @node-name CP-1", true), []);

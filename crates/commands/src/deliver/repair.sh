@@ -28,6 +28,9 @@ look() {
         grep -q -e --hostname-override || echo "@node-name $(uname -n)"
     for program in kubelet $1; do has "$program" || echo "@missing $program"; done
     for plugin in bridge host-local loopback portmap; do [ -e /opt/cni/bin/$plugin ] || echo "@missing the CNI plugin $plugin"; done
+    for unit in containerd seedbed-virtual-ip kubelet; do
+        case $(systemctl is-enabled $unit) in masked*) echo "@masked $unit" ;; esac
+    done
     for unit in ${1:+containerd} kubelet; do
         case $unit-$(systemctl is-active "$unit") in
         *-inactive | *-failed) echo "@stopped $unit" ;;
@@ -44,7 +47,7 @@ restart() { if [ "$1" = kubelet ]; then systemctl --no-block restart kubelet; el
 
 case $1 in
 look) look "$2" ;;
-start) systemctl -q unmask "$2" && systemctl -q enable "$2" && restart "$2" ;;
+start) systemctl -q enable "$2" && restart "$2" ;;
 kill) systemctl kill --kill-who=main -s KILL "$2" && restart "$2" ;;
 kill-agent)
     ss -Hltnp "sport = :$(of_agent 'listen=.*:')" | sed -n 's/.*"seedbed",pid=\([0-9]*\).*/\1/p' | xargs -r kill -KILL

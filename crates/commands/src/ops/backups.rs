@@ -78,10 +78,14 @@ pub(crate) async fn open(
             let (machine, session) = (host.name.clone(), ssh.connected(&host.destination)?);
             Some(Arc::new(OverSsh { machine, session }) as Arc<dyn Replica>)
         };
-        return Ok(Store::machines(
-            hosts.iter().filter_map(replica).collect(),
-            name,
-        ));
+        let replicas = Vec::from_iter(hosts.iter().filter_map(replica));
+        if let (None, Some(host)) = (replicas.first(), hosts.first())
+            && let Err(error) = ssh.connect(&host.destination).await
+        {
+            let fix = "check ssh.destination of the machines, and your own SSH configuration";
+            return Err(format!("no machine answers; {}: {error}; {fix}", host.name).into());
+        }
+        return Ok(Store::machines(replicas, name));
     }
     let bucket = policy.bucket.ok_or_else(|| {
         format!("the backups are on the operator's volume; run this where that is mounted, with --directory MOUNT/{namespace}/{name}")

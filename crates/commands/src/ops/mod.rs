@@ -18,6 +18,7 @@ pub(crate) mod compare;
 pub(crate) mod completion;
 pub(crate) mod connect;
 pub(crate) mod credentials;
+pub(crate) mod delivery;
 pub(crate) mod files;
 mod full_etcd;
 pub(crate) mod identity;

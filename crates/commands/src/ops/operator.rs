@@ -234,9 +234,26 @@ impl<'a> Operator<'a> {
 
     /// Starts the operator.
     pub(crate) async fn apply(&self, cluster: &Cluster<'_>) -> Result<(), Box<dyn Error>> {
+        let upgrade = async |client| self.upgrade_deliveries(client).await;
+        cluster.wait(RELEASE, upgrade).await?;
         cluster
             .apply("helm", self.objects()?.into_iter().map(of_release))
             .await
+    }
+
+    /// The user has applied them from the chart. They need this binary, to bring the agents' image to machines.
+    async fn upgrade_deliveries(&self, client: Client) -> Result<(), Wait> {
+        let api = Api::<Deployment>::namespaced(client, NAMESPACE);
+        let deliveries = ListParams::default().labels("app.kubernetes.io/name=seedbed-delivery");
+        let image = self.program.image.replace(':', "-delivery:");
+        let containers = json!([{"name": "delivery", "image": image}]);
+        let patch =
+            Patch::Strategic(json!({"spec": {"template": {"spec": {"containers": containers}}}}));
+        for delivery in api.list_metadata(&deliveries).await? {
+            api.patch(&delivery.name_any(), &PatchParams::default(), &patch)
+                .await?;
+        }
+        Ok(())
     }
 
     /// The same, and waits until only this build runs.
@@ -304,7 +321,9 @@ pub(crate) fn objects(namespace: &str) -> Result<Vec<Value>, Box<dyn Error>> {
 
 /// Deletes the operator's Deployment with all that belongs to it, without waiting for the garbage collector.
 pub(crate) async fn remove(client: Client) -> Result<(), Wait> {
-    let ours = ListParams::default().labels(&format!("app.kubernetes.io/instance={RELEASE}"));
+    let ours = ListParams::default().labels(&format!(
+        "app.kubernetes.io/instance={RELEASE},app.kubernetes.io/name=seedbed"
+    ));
     let now = DeleteParams::background().grace_period(0);
     Api::<Deployment>::namespaced(client.clone(), NAMESPACE)
         .delete_collection(&now, &ours)

@@ -184,43 +184,33 @@ impl Up<'_> {
         let (access, cluster) = &site.connect().await?;
         let preflight = Preflight::new(site, objects, Some(&access.ca_pem), false)?;
         let mut repairs = Repairs::find(site, &preflight).await?;
-        let preview = repairs.preview_services();
-        self.run(vec![
-            Step::new("repair the machines", repairs.services()).preview(preview),
-        ])
-        .await?;
-        let (stored, _) = self.stored(cluster).await?;
+        // The review needs the API, so what may have stopped that cannot wait for it.
+        if cluster.ready().await.is_err() && self.request.run == Run::Real {
+            site.context
+                .step("repair the machines", repairs.services())
+                .await?;
+        }
+        let (stored, pools) = self.stored(cluster).await?;
         let stored = stored.as_ref();
+        repairs.spare_cordoned(stored, &pools);
+        repairs.preview_services();
         let operator = self.operator.of_running(stored);
         let installed = operator.installed(cluster).await?;
+        let review = self.review(cluster, &preflight, stored, installed).await?;
+        if self.request.run == Run::Real {
+            site.context
+                .step("get approval", async { self.approve(&review, stored) })
+                .await?;
+            site.context
+                .step("repair the machines", repairs.services())
+                .await?;
+        }
         let is_outdated = installed == Installed::Outdated;
-        let review = site.review(&match stored {
-            Some(_) => site.change(cluster, &site.manifest).await?,
-            None => Change::offline(Manifest::default(), &site.manifest),
-        });
-        let check = async |run| {
-            (self.request.show)(&match (run, review.is_empty()) {
-                (Run::Dry, true) => "The manifest changes nothing in the cluster.\n".to_owned(),
-                _ => review.to_string(),
-            })?;
-            if let Some(why) = &review.held {
-                return Err(format!("nothing was changed: {why}").into());
-            }
-            self.try_manifest(cluster, installed, run).await?;
-            let added = &review.machines.added;
-            let had_policies =
-                stored.is_some_and(|it| builtin::has(&it.spec, BuiltinName::NetworkPolicies));
-            let is_new = |host: &Host| !had_policies || added.contains(&host.name);
-            addons::check_kernels(site, self.request.options, is_new).await?;
-            self.check(&preflight, added, run).await
-        };
         let restore = async |run| {
             repairs.images(self.program, installed, run).await?;
             repairs.nodes(cluster, stored, run).await
         };
         let mut steps = vec![
-            Step::new("check the manifest", check(Run::Real)).preview(check(Run::Dry)),
-            Step::new("get approval", async { self.approve(&review, stored) }),
             Step::new("make room in etcd", full_etcd::make_room(site, cluster)),
             Step::new("restore images and Nodes", restore(Run::Real)).preview(restore(Run::Dry)),
             Step::new("bring the image", self.bring_image(installed, stored)),
@@ -237,6 +227,43 @@ impl Up<'_> {
                 .only_if(installed != Installed::Kept),
         );
         self.run(steps).await
+    }
+
+    /// Shows what the manifest changes, and checks it with its new machines.
+    async fn review(
+        &self,
+        cluster: &Cluster<'_>,
+        preflight: &Preflight,
+        stored: Option<&crd::ControlPlane>,
+        installed: Installed,
+    ) -> Result<Review> {
+        let (site, run) = (self.site, self.request.run);
+        let review = site.review(&match stored {
+            Some(_) => site.change(cluster, &site.manifest).await?,
+            None => Change::offline(Manifest::default(), &site.manifest),
+        });
+        let check = async || {
+            (self.request.show)(&match (run, review.is_empty()) {
+                (Run::Dry, true) => "The manifest changes nothing in the cluster.\n".to_owned(),
+                _ => review.to_string(),
+            })?;
+            if let Some(why) = &review.held {
+                return Err(format!("nothing was changed: {why}").into());
+            }
+            self.try_manifest(cluster, installed, run).await?;
+            let added = &review.machines.added;
+            let has_policies =
+                |it: &crd::ControlPlane| builtin::has(&it.spec, BuiltinName::NetworkPolicies);
+            let had_policies = stored.is_some_and(has_policies);
+            let is_new = |host: &Host| !had_policies || added.contains(&host.name);
+            addons::check_kernels(site, self.request.options, is_new).await?;
+            self.check(preflight, added, run).await
+        };
+        self.run(vec![
+            Step::new("check the manifest", check()).preview(check()),
+        ])
+        .await?;
+        Ok(review)
     }
 
     /// Asks if the review has marks, and then notes who may open the keys.

@@ -74,6 +74,13 @@ impl NodeView {
         self.has_taint("node.kubernetes.io/disk-pressure")
     }
 
+    /// Whether somebody else than Seedbed has cordoned it.
+    #[doc(hidden)]
+    pub fn is_cordoned_by_others(&self) -> bool {
+        self.has_taint("node.kubernetes.io/unschedulable")
+            && !self.labels.contains_key(names::NODE_LABEL_CORDONED)
+    }
+
     fn has_taint(&self, key: &str) -> bool {
         self.taints.iter().any(|taint| taint.key == key)
     }

@@ -7,11 +7,11 @@ use seedbed_core::crd::{FailingPod, MachineConfig};
 use seedbed_core::domain::NodeName;
 use seedbed_core::objects::ledger::is_restored;
 
-use super::addons;
 use super::facts::Facts;
 use super::finding::{Cause, Finding};
 use super::machine::{Machine, State};
 use super::shell::{Shell, is_script};
+use super::{addons, delivery};
 use crate::probes::Symptom;
 use crate::probes::{Port, Probes, Service};
 use crate::{Phase, Tone, is_false, joined};
@@ -64,7 +64,7 @@ pub(super) fn of_machines(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Vec<Fi
     }
     let groups = machines
         .chunk_by(|a, b| a.pool.map(|it| &it.metadata.name) == b.pool.map(|it| &it.metadata.name));
-    found.extend(groups.filter_map(|group| of_blank_machines(facts, group)));
+    found.extend(groups.flat_map(|group| of_blank_machines(facts, group)));
     let has_no_api = is_false(facts.view.conditions(), AVAILABLE) && facts.phase == Phase::Degraded;
     for finding in &mut found {
         let is_about = |machine: &&Machine<'_>| finding.machine.as_deref() == Some(machine.name);
@@ -107,18 +107,36 @@ fn of_programs(facts: &Facts<'_>) -> Vec<Finding> {
 }
 
 /// The `machines` are those of the control plane, or of one pool.
-fn of_blank_machines(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Option<Finding> {
+fn of_blank_machines(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Vec<Finding> {
     let own = &facts.view.control_plane;
-    let (object, config, has_old_disks) = match machines[0].pool {
-        Some(pool) => (pool.name_any(), &pool.spec.machine_config, false),
+    let (resource, object, config, has_old_disks) = match machines[0].pool {
+        Some(pool) => (
+            "nodepools",
+            pool.name_any(),
+            &pool.spec.machine_config,
+            false,
+        ),
         None => (
+            "controlplanes",
             own.name_any(),
             &own.spec.machine_config,
             is_restored(facts.view.etcd_cluster()),
         ),
     };
     let due = due_for_set_up(facts, machines);
-    unprovisioned(due, &object, config.as_ref(), has_old_disks, &facts.shell)
+    let mut found = delivery::of_machines(
+        machines,
+        &format!("{resource}.seedbed.dev/{object}"),
+        &facts.shell,
+    );
+    found.extend(unprovisioned(
+        due,
+        &object,
+        config.as_ref(),
+        has_old_disks,
+        &facts.shell,
+    ));
+    found
 }
 
 fn lacks_network(facts: &Facts<'_>, machines: &[Machine<'_>]) -> bool {
@@ -151,7 +169,7 @@ pub(super) fn of_fault(shell: &Shell<'_>, machine: &Machine<'_>, cause: Cause) -
             of_static_pods(shell, machine, cause).unwrap_or_else(|| of_host(shell, machine, cause))
         }
     };
-    finding.on(name)
+    delivery::explain(finding.on(name), machine)
 }
 
 fn of_port(machine: &Machine<'_>, service: Service) -> Option<&'static str> {
@@ -238,6 +256,12 @@ fn of_host(shell: &Shell<'_>, machine: &Machine<'_>, cause: Cause) -> Finding {
         .pool
         .is_none_or(|it| is_script(it.spec.machine_config.as_ref()));
     match shell.up().filter(|_| is_over_ssh) {
+        _ if machine.is_cordoned => finding
+            .because(["its Node is cordoned, so Seedbed leaves the machine alone"])
+            .advise(
+                "when your work on it is done",
+                shell.kubectl_in_workload(&["uncordon", name]),
+            ),
         Some(up) => finding.advise("repair the machine over SSH", up),
         None if matches!(cause, Cause::KubeletDown | Cause::NodeMissing) => finding.advise(
             "see why with journalctl -u kubelet, and restart the kubelet",
@@ -259,7 +283,8 @@ pub(super) fn unprovisioned<'a>(
     shell: &Shell<'_>,
 ) -> Option<Finding> {
     // Others may have written the status, and these names end up in commands.
-    let due = due.filter(|machine| machine.name.parse::<NodeName>().is_ok());
+    let due =
+        due.filter(|machine| machine.name.parse::<NodeName>().is_ok() && !machine.is_delivered());
     let (names, secrets): (Vec<_>, Vec<_>) =
         due.map(|machine| (machine.name, machine.secret)).unzip();
     let mut finding = Finding::new(
@@ -275,7 +300,11 @@ pub(super) fn unprovisioned<'a>(
     }
     let deliver = || shell.deliver(object, &names);
     let (how, command) = match is_script(config) {
-        true => ("do that over SSH", shell.up().or_else(|| Some(deliver()))),
+        true if let Some(up) = shell.up() => ("do that over SSH", Some(up)),
+        true => (
+            "unless the seed has a delivery, do that over SSH",
+            Some(deliver()),
+        ),
         false => ("boot each machine with the user data in its Secret", None),
     };
     let first = match has_old_disks {

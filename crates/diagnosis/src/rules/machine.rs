@@ -2,13 +2,14 @@
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use seedbed_core::conditions::MEMBERSHIP_SETTLED;
+use seedbed_core::conditions::{FOUNDED, MEMBERSHIP_SETTLED};
 use seedbed_core::crd::{
     self, AgentStatus, EtcdCluster, MachineStatus, MemberRole, MemberStatus, NodePool,
     RolloutPhase, WorkerStatus,
 };
 use seedbed_core::machine::member::MemberFault;
 use seedbed_core::membership::MAX_ATTEMPTS;
+use seedbed_core::objects::delivery::Report;
 use seedbed_core::objects::etcd_cluster::owner;
 use seedbed_core::objects::ledger::{self, is_restored};
 
@@ -66,6 +67,8 @@ pub struct Machine<'a> {
     pub name: &'a str,
     pub state: State,
     pub pool: Option<&'a NodePool>,
+    /// Somebody is at work on it.
+    pub is_cordoned: bool,
     /// It is a machine of the control plane.
     pub(super) is_server: bool,
     /// Name of its machine-config Secret.
@@ -79,6 +82,7 @@ pub struct Machine<'a> {
     pub(super) agent: Option<&'a AgentStatus>,
     pub(super) node: Option<&'a Node>,
     pub(super) ports: Vec<(Service, Port)>,
+    pub(super) delivery: Option<Report>,
     /// It should have an agent, which has yet to answer for the first time.
     pub(super) awaits_agent: bool,
     is_api_ready: Option<bool>,
@@ -106,11 +110,7 @@ pub(super) fn workers<'a>(
 }
 
 /// The machines of an EtcdCluster, as far as it knows them. Its ControlPlane knows more of those that it owns.
-pub(super) fn of_members(
-    cluster: &EtcdCluster,
-    progress: Phase,
-    now: Timestamp,
-) -> Vec<Machine<'_>> {
+pub fn of_members(cluster: &EtcdCluster, progress: Phase, now: Timestamp) -> Vec<Machine<'_>> {
     let Some((status, recorded)) = cluster.status.as_ref().zip(ledger::founded(Some(cluster)))
     else {
         return Vec::new();
@@ -135,6 +135,7 @@ pub(super) fn of_members(
                 .iter()
                 .find(|member| member.machine.as_ref() == Some(name)),
             agent: row.and_then(|row| row.agent.as_ref()),
+            delivery: Report::of(cluster, name, now).filter(|_| owner(cluster).is_none()),
             has_node: true,
             is_node_ready: true,
             ..Machine::default()
@@ -163,16 +164,35 @@ pub(super) fn of_members(
         };
         machine
     });
-    machines.collect()
+    let is_spare = |listed: &&crd::Machine| {
+        owner(cluster).is_none() && ledger::slot(recorded, &listed.name).is_none()
+    };
+    let spares = cluster
+        .spec
+        .machines
+        .iter()
+        .filter(is_spare)
+        .map(|listed| Machine {
+            name: &listed.name,
+            state: State::Spare,
+            delivery: Report::of(cluster, &listed.name, now),
+            ..Machine::default()
+        });
+    machines.chain(spares).collect()
 }
 
 fn destination<'a>(ssh: Option<&'a crd::Ssh>, address: Option<&'a String>) -> Option<&'a String> {
     ssh.and_then(|ssh| ssh.destination.as_ref()).or(address)
 }
 
+/// Whether this condition of the EtcdCluster has changed so lately that machines may still be starting.
+fn is_recent(facts: &Facts<'_>, condition: &str) -> bool {
+    find(facts.view.etcd_conditions(), condition)
+        .is_some_and(|it| facts.is_within(STARTING, it.last_transition_time.0))
+}
+
 fn server<'a>(facts: &Facts<'a>, row: &'a MachineStatus) -> Machine<'a> {
-    let view = facts.view;
-    let spec = &view.control_plane.spec;
+    let (view, spec) = (facts.view, &facts.view.control_plane.spec);
     let is_it = |name: &Option<String>| name.as_ref() == Some(&row.name);
     let listed = spec.machines.iter().find(|it| it.name == row.name);
     let etcd = view.etcd_cluster().filter(|_| spec.has_stacked_etcd());
@@ -186,6 +206,7 @@ fn server<'a>(facts: &Facts<'a>, row: &'a MachineStatus) -> Machine<'a> {
         secret: row.secret_name.as_deref(),
         message: row.message.as_deref(),
         drift: &row.drift,
+        delivery: Report::of(&view.control_plane, &row.name, view.now),
         member: etcd.and(view.members().iter().find(|it| is_it(&it.machine))),
         agent: row.agent.as_ref(),
         is_api_ready: Some(row.api_server_ready == Some(true)),
@@ -193,6 +214,7 @@ fn server<'a>(facts: &Facts<'a>, row: &'a MachineStatus) -> Machine<'a> {
         is_node_ready: row.node_ready == Some(true),
         is_kubelet_down: row.kubelet_down == Some(true),
         has_disk_pressure: row.disk_pressure == Some(true),
+        is_cordoned: row.cordoned == Some(true),
         ..Machine::default()
     }
     .probed(facts);
@@ -215,9 +237,8 @@ fn server<'a>(facts: &Facts<'a>, row: &'a MachineStatus) -> Machine<'a> {
         .filter(|it| is_it(&it.machine));
     let rollout = view.rollout().filter(|rollout| is_it(&rollout.machine));
     // A new voter's API server starts only after its promotion.
-    let is_new_voter = slot.is_some_and(|it| it.generation > 0)
-        && find(view.etcd_conditions(), MEMBERSHIP_SETTLED)
-            .is_some_and(|it| facts.is_within(STARTING, it.last_transition_time.0));
+    let is_new_voter =
+        slot.is_some_and(|it| it.generation > 0) && is_recent(facts, MEMBERSHIP_SETTLED);
     let is_founding = matches!(facts.phase, Phase::AwaitingMachines | Phase::Starting);
     let is_seen_down = machine.is_down() && !machine.ports.is_empty();
     machine.state = match machine.fault() {
@@ -240,6 +261,8 @@ fn server<'a>(facts: &Facts<'a>, row: &'a MachineStatus) -> Machine<'a> {
         Some(Cause::ApiServerDown | Cause::NodeMissing | Cause::NodeNotReady) if is_new_voter => {
             State::Joining
         }
+        // The pod network starts after the API servers.
+        Some(Cause::NodeNotReady) if is_recent(facts, FOUNDED) => State::Joining,
         Some(_) if machine.is_learner() || is_founding => State::Joining,
         fault => machine.at_rest(facts, fault),
     };
@@ -256,6 +279,7 @@ fn worker<'a>(facts: &Facts<'a>, pool: &'a NodePool, row: &'a WorkerStatus) -> M
     let mut machine = Machine {
         name: &row.name,
         pool: Some(pool),
+        delivery: Report::of(pool, &row.name, facts.view.now),
         awaits_agent: pool.spec.has_agent() && row.agent.is_none(),
         secret: row.secret_name.as_deref(),
         destination: listed
@@ -267,6 +291,7 @@ fn worker<'a>(facts: &Facts<'a>, pool: &'a NodePool, row: &'a WorkerStatus) -> M
         is_node_ready: row.node_ready == Some(true),
         is_kubelet_down: row.kubelet_down == Some(true),
         has_disk_pressure: row.disk_pressure == Some(true),
+        is_cordoned: row.cordoned == Some(true),
         ..Machine::default()
     }
     .probed(facts);

@@ -1,12 +1,13 @@
 //! The rules: facts go in, and findings come out. Consequences fold into their cause.
 //!
 //! `machine` gives each machine a state, and `faults` explains the broken ones. `cluster` has what stops everything, `object` what
-//! any kind may wait for, `changes` what is planned, `addons` what is optional, and `upkeep` the rest. `outage` takes over when no
+//! any kind may wait for, `changes` what is planned, `delivery` what the seed's delivery reports, `addons` what is optional, and `upkeep` the rest. `outage` takes over when no
 //! object can be read. `ready` says when `seedbed up` may end, and `shell` writes the commands.
 
 mod addons;
 mod changes;
 mod cluster;
+mod delivery;
 mod facts;
 mod faults;
 mod finding;
@@ -32,7 +33,7 @@ pub use self::facts::Facts;
 pub(crate) use self::faults::due_for_set_up;
 pub use self::faults::of_probes;
 pub use self::finding::{Cause, Finding, capitalized};
-pub use self::machine::{Machine, State};
+pub use self::machine::{Machine, State, of_members};
 pub(crate) use self::object::{Object, stall_in_words};
 pub use self::outage::{of_api_servers, of_outage, of_restore};
 pub use self::ready::Obstacle;
@@ -109,6 +110,8 @@ pub(crate) fn of_etcd_cluster(etcd: &Object<'_, EtcdCluster>, now: Timestamp) ->
         is_restored(Some(cluster)),
         shell,
     ));
+    let object = format!("etcdclusters.seedbed.dev/{}", cluster.name_any());
+    found.extend(delivery::of_machines(&machines, &object, shell));
     found.extend(changes::of_window(cluster, shell).or_else(|| changes::of_joining(&machines)));
     if found.is_empty() {
         let changing =

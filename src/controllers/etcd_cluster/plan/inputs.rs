@@ -11,9 +11,11 @@ use seedbed_core::crd::{
     Announcement, EtcdCluster, EtcdClusterStatus, Ledger, Machine, NodeLossAction, PendingOperation,
 };
 use seedbed_core::domain::{ClusterId, MemberId, parse_go_duration, peer_url, rfc3339};
+use seedbed_core::membership::MAX_ATTEMPTS;
 use seedbed_core::membership::{
     Candidate, Facts, Goal, Loss, Marks, Operation, Recorded, RecordedMember, Step,
 };
+use seedbed_core::objects::delivery::{Report, State};
 use seedbed_core::objects::{ledger, names};
 
 use super::super::observed::Observed;
@@ -71,7 +73,7 @@ pub fn member_id(text: Option<&str>) -> Option<MemberId> {
 }
 
 /// What the spec and the marks on machines ask for.
-pub fn goal(observed: &Observed, ledger: &Ledger) -> Goal {
+pub fn goal(observed: &Observed, ledger: &Ledger, now: Timestamp) -> Goal {
     let spec = &observed.cluster.spec;
     let action = spec.node_loss.as_ref().and_then(|loss| loss.action);
     let given_up = given_up(&observed.cluster);
@@ -88,6 +90,10 @@ pub fn goal(observed: &Observed, ledger: &Ledger) -> Goal {
         // If the request is withdrawn, the member stays.
         let is_given_up =
             mark.release_requested.is_some() && given_up == Some(machine.name.as_str());
+        let attempts = join.map_or(0, |join| u8::try_from(join.attempts).unwrap_or(u8::MAX));
+        // A blank server has no kubelet that could show a sign of life, so the delivery does that.
+        let report = Report::of(&*observed.cluster, &machine.name, now);
+        let is_awaited = report.is_some_and(|report| report.state == State::SettingUp);
         Candidate {
             name: machine.name.clone(),
             peer_url: peer_url(&machine.address),
@@ -98,7 +104,11 @@ pub fn goal(observed: &Observed, ledger: &Ledger) -> Goal {
                 window_requested: mark.window_requested,
                 reimaged: is_given_up || is_reimaged(ledger, &machine.name),
             },
-            attempts: join.map_or(0, |join| u8::try_from(join.attempts).unwrap_or(u8::MAX)),
+            attempts: if is_awaited {
+                attempts.min(MAX_ATTEMPTS - 1)
+            } else {
+                attempts
+            },
             came_back: false,
             had_window: false,
             is_silent: false,

@@ -84,7 +84,7 @@ pub fn membership(
         &ProbeRound {
             asked_at: observed.asked_at,
             now: times.steady,
-            goal: goal(observed, ledger),
+            goal: goal(observed, ledger, times.wall),
             ledger: &before,
             pending: operation.as_ref(),
             views: &observed.views,

@@ -91,6 +91,9 @@ fn row(cluster: &str, name: &str, live: &Live, version: &str) -> WorkerStatus {
         joined: Some(node.is_some()),
         node_deleted: live.without_node.contains(name).then_some(true),
         node_ready: Some(node.is_some_and(|view| view.ready)),
+        cordoned: node
+            .is_some_and(|view| view.is_cordoned_by_others())
+            .then_some(true),
         disk_pressure: node
             .is_some_and(|view| view.has_disk_pressure())
             .then_some(true),

@@ -18,6 +18,7 @@ fn target() -> Target {
             hostname: Some("CP-1".to_owned()),
         },
         joined: None,
+        offered: None,
         node: NodeState::Fine,
         network: Network {
             uses_vxlan: true,

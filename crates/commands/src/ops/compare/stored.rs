@@ -29,6 +29,22 @@ pub(crate) enum SeedError {
     Read { what: String, why: String },
 }
 
+/// All objects of a namespace that can be read.
+pub(crate) async fn all(client: &Client, namespace: &str) -> Result<Manifest, SeedError> {
+    let seed = Seed {
+        client: client.clone(),
+        namespace: namespace.to_owned(),
+    };
+    seed.objects(&[]).await
+}
+
+/// Adds the Secrets and ConfigMaps that stored objects refer to.
+pub(crate) async fn add_contents(client: &Client, stored: &mut Manifest) -> Result<(), SeedError> {
+    Seed::of(client, stored)
+        .contents(stored, &mut Manifest::default())
+        .await
+}
+
 /// Connects to the seed of the user's kubeconfig, and gives the objects of `new` their namespace there.
 pub(crate) async fn reach(
     context: &Context,
@@ -49,13 +65,7 @@ pub(crate) async fn reach(
 /// Reads the objects of `new` that exist, and adds to `new` what it leaves as it is.
 pub(crate) async fn read(client: &Client, new: &mut Manifest) -> Result<Manifest, SeedError> {
     let seed = Seed::of(client, new);
-    let wanted = new.names();
-    let mut old = Manifest {
-        control_planes: seed.list(&wanted).await?,
-        etcd_clusters: seed.list(&wanted).await?,
-        node_pools: seed.list(&wanted).await?,
-        ..Manifest::default()
-    };
+    let mut old = seed.objects(&new.names()).await?;
     keep_what_depends(&mut old, new);
     complete(new, &old);
     seed.contents(&mut old, new).await?;
@@ -92,6 +102,15 @@ impl Seed {
         K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
     {
         Api::namespaced(self.client.clone(), &self.namespace)
+    }
+
+    async fn objects(&self, wanted: &[String]) -> Result<Manifest, SeedError> {
+        Ok(Manifest {
+            control_planes: self.list(wanted).await?,
+            etcd_clusters: self.list(wanted).await?,
+            node_pools: self.list(wanted).await?,
+            ..Manifest::default()
+        })
     }
 
     /// All objects of a kind. An unreadable one is an error only if it is `wanted`.

@@ -25,11 +25,14 @@ pub(super) struct Repairs<'a> {
 
 impl<'a> Repairs<'a> {
     pub(super) async fn find(site: &'a Site, preflight: &'a Preflight) -> Result<Self> {
-        // A restore stops things on purpose.
-        let machines = match rescue::under_way(&site.state).is_some() {
+        // A restore stops things on purpose, and so may whoever has paused the cluster.
+        let is_held =
+            rescue::under_way(&site.state).is_some() || site.object().spec.paused == Some(true);
+        let mut machines = match is_held {
             true => Vec::new(),
             false => examine(&site.ssh, &preflight.targets).await,
         };
+        leave_alone(site, &mut machines, Examined::masked);
         let wanted = site.control_plane.version;
         // The manifest may ask for an upgrade, which the kubelet must not get before the API servers.
         let runs = machines.iter().filter_map(Examined::release).min();
@@ -46,21 +49,38 @@ impl<'a> Repairs<'a> {
         })
     }
 
-    /// Says what [`Self::services`] would do.
-    pub(super) fn preview_services(&self) -> impl Future<Output = Result<()>> + use<'a> {
-        let context = &self.site.context;
-        let needed: Vec<_> = self
-            .machines
+    /// Leaves out the machines that need a repair, and whose Nodes somebody has cordoned.
+    pub(super) fn spare_cordoned(
+        &mut self,
+        stored: Option<&crd::ControlPlane>,
+        pools: &[crd::NodePool],
+    ) {
+        let servers = stored
+            .into_iter()
+            .flat_map(|it| &it.status)
+            .flat_map(|status| &status.machines);
+        let workers = pools
             .iter()
-            .map(|it| (it.host().name.clone(), it.repairs()))
-            .collect();
-        async move {
-            for (name, repairs) in needed {
-                for repair in repairs {
-                    context.say(&name, &format!("would be repaired by {repair}"));
-                }
+            .flat_map(|it| &it.status)
+            .flat_map(|status| &status.machines);
+        let rows = servers
+            .map(|row| (&row.name, row.cordoned))
+            .chain(workers.map(|row| (&row.name, row.cordoned)));
+        let cordoned =
+            Vec::from_iter(rows.filter_map(|(name, cordoned)| cordoned?.then_some(name)));
+        leave_alone(self.site, &mut self.machines, |machine| {
+            let is_spared =
+                cordoned.contains(&&machine.host().name) && !machine.repairs().is_empty();
+            is_spared.then(|| "its Node is cordoned, so the machine is left alone".to_owned())
+        });
+    }
+
+    /// Says what [`Self::services`] would do.
+    pub(super) fn preview_services(&self) {
+        for machine in &self.machines {
+            for repair in machine.repairs() {
+                self.announce(Run::Dry, machine, &repair.to_string());
             }
-            Ok(())
         }
     }
 
@@ -150,4 +170,20 @@ impl<'a> Repairs<'a> {
         }
         Ok(())
     }
+}
+
+/// Names the `machines` on which somebody else is at work, and has the command go on without them.
+fn leave_alone<'a>(
+    site: &Site,
+    machines: &mut Vec<Examined<'a>>,
+    why: impl Fn(&Examined<'a>) -> Option<String>,
+) {
+    machines.retain(|machine| {
+        let Some(why) = why(machine) else { return true };
+        let host = machine.host();
+        site.context.say(&host.name, &format!("warning: {why}"));
+        site.ssh.give_up(&host.destination, &why);
+        site.leave_out(host);
+        false
+    });
 }
