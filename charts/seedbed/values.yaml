@@ -5,6 +5,9 @@
 # release.
 watchNamespaces: []
 
+# For a chart that has this one as a dependency with `condition: seedbed.enabled`. This chart does not read it.
+enabled: true
+
 image:
   # No image is published yet. Build one with the Dockerfile, and push it to a registry of yours.
   # Empty: seedbed/seedbed, which is never pulled, so the nodes must have it.
@@ -17,6 +20,13 @@ image:
   pullPolicy: IfNotPresent
 # Secrets with the login of a private registry, in the namespace of the release: [{name: registry}].
 imagePullSecrets: []
+
+# A Deployment for each of these namespaces, which sets up and repairs its machines over SSH; see docs/delivery.md. The Secret is
+# in the namespace of the release, which must not be watched. It has `key` and `known_hosts`, and optionally `config`.
+# Example: [{namespace: clusters, sshSecretName: clusters-ssh}]
+delivery: []
+# The image from the Dockerfile's target "delivery". Empty: image.repository with "-delivery" at its end, and the same tag.
+deliveryImage: ""
 
 # One replica leads, the others wait for its Lease.
 replicas: 2
@@ -44,6 +54,9 @@ apiServer:
 dnsPolicy: ""
 # Further variables, such as [{name: HTTPS_PROXY, value: "http://proxy.example.net:3128"}] and NO_PROXY for backups.
 extraEnv: []
+# Further volumes of the operator, such as one with the CA of a bucket.
+extraVolumes: []
+extraVolumeMounts: []
 
 backup:
   volume:
@@ -61,8 +74,9 @@ crds:
   # several releases, only one can install them: that of the latest version. With --take-ownership,
   # Helm takes over those that another release, or kubectl, has left there.
   install: true
-  # Leave them in place on uninstall: deleting a CRD deletes every object of its kind.
+  # Keep Helm and Argo CD from deleting them: deleting a CRD deletes every object of its kind.
   keep: true
+  annotations: {}
 
 admissionPolicy:
   # Refuse to delete a ControlPlane, EtcdCluster or NodePool with the annotation seedbed.dev/protected: "true",
@@ -109,9 +123,15 @@ resources:
 
 podDisruptionBudget:
   enabled: true
+  # A number, or a percentage such as "50%".
   maxUnavailable: 1
 
-# Empty: spread over nodes where possible.
+# Name of the release's objects and of its Lease. Empty: that of the release.
+fullnameOverride: ""
+# Labels of all objects.
+commonLabels: {}
+
+# Empty: spread over nodes where possible. The values below also apply to deliveries.
 topologySpreadConstraints: []
 nodeSelector: {}
 tolerations: []
@@ -119,3 +139,6 @@ affinity: {}
 priorityClassName: ""
 podAnnotations: {}
 podLabels: {}
+# Fields that replace those of the pods' and the containers' own security contexts.
+podSecurityContext: {}
+securityContext: {}

@@ -1,5 +1,7 @@
 //! The chart with the real helm: what it renders, and what it does in a real API server.
 
+mod conventions;
+mod delivery;
 mod gitops;
 mod monitoring;
 mod optional;

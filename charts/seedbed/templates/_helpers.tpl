@@ -1,6 +1,6 @@
 {{/* Name of everything in the release; short enough for a Lease, a Role and a label. */}}
 {{- define "seedbed.name" -}}
-{{- .Release.Name | trunc 50 | trimSuffix "-" }}
+{{- .Values.fullnameOverride | default .Release.Name | trunc 50 | trimSuffix "-" }}
 {{- end }}
 
 {{- define "seedbed.selector" -}}
@@ -9,7 +9,10 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
 {{- define "seedbed.labels" -}}
-{{ include "seedbed.selector" . }}
+{{- with omit (.Values.commonLabels | default dict) "app.kubernetes.io/name" "app.kubernetes.io/instance" "app.kubernetes.io/version" "app.kubernetes.io/managed-by" "helm.sh/chart" }}
+{{- toYaml . }}
+{{ end }}
+{{- include "seedbed.selector" . }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
@@ -36,4 +39,27 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{/* Comma-separated; never empty. */}}
 {{- define "seedbed.watchNamespaces" -}}
 {{- .Values.watchNamespaces | default (list .Release.Namespace) | sortAlpha | join "," }}
+{{- end }}
+
+{{/* Takes the defaults and the user's fields. mergeOverwrite would skip a false or a 0. */}}
+{{- define "seedbed.overridden" -}}
+{{- $fields := first . }}
+{{- range $name, $value := last . | default dict }}
+{{- $_ := set $fields $name $value }}
+{{- end }}
+{{- toYaml $fields }}
+{{- end }}
+
+{{- define "seedbed.securityContext" -}}
+{{- $defaults := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) }}
+{{- include "seedbed.overridden" (list $defaults .Values.securityContext) }}
+{{- end }}
+
+{{/* The fields of a pod that say where it runs, and how it gets its image. */}}
+{{- define "seedbed.placement" -}}
+{{- range $field := list "imagePullSecrets" "priorityClassName" "nodeSelector" "tolerations" "affinity" }}
+{{- with index $.Values $field }}
+{{ dict $field . | toYaml }}
+{{- end }}
+{{- end }}
 {{- end }}

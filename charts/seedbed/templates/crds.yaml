@@ -4,7 +4,9 @@
 {{- $annotations := $crd.metadata.annotations | default dict }}
 {{- if $.Values.crds.keep }}
 {{- $_ := set $annotations "helm.sh/resource-policy" "keep" }}
+{{- $_ := set $annotations "argocd.argoproj.io/sync-options" "Prune=false,Delete=false" }}
 {{- end }}
+{{- $annotations = mergeOverwrite $annotations ($.Values.crds.annotations | default dict) }}
 {{- $_ := set $crd.metadata "annotations" $annotations }}
 {{- $_ := set $crd.metadata "labels" (merge ($crd.metadata.labels | default dict) (include "seedbed.labels" $ | fromYaml)) }}
 ---

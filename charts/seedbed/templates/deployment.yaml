@@ -1,4 +1,10 @@
-{{- $volume := (.Values.backup).volume | default dict -}}
+{{- $volume := (.Values.backup).volume | default dict }}
+{{- $volumes := .Values.extraVolumes | default list }}
+{{- $mounts := .Values.extraVolumeMounts | default list }}
+{{- with $volume.claimName }}
+{{- $volumes = prepend $volumes (dict "name" "backups" "persistentVolumeClaim" (dict "claimName" .)) }}
+{{- $mounts = prepend $mounts (dict "name" "backups" "mountPath" "/backups") }}
+{{- end -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -20,10 +26,7 @@ spec:
   template:
     metadata:
       labels:
-        {{- with .Values.podLabels }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
-        {{- include "seedbed.labels" . | nindent 8 }}
+        {{- merge (include "seedbed.labels" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
       {{- with .Values.podAnnotations }}
       annotations:
         {{- toYaml . | nindent 8 }}
@@ -41,13 +44,11 @@ spec:
       terminationGracePeriodSeconds: 75
       # The user is that of the image, or one that the cluster chooses: OpenShift refuses pods that name another.
       securityContext:
-        runAsNonRoot: true
+        {{- $context := dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault") }}
         {{- if and $volume.claimName $volume.fsGroup }}
-        fsGroup: {{ $volume.fsGroup | int }}
-        fsGroupChangePolicy: OnRootMismatch
+        {{- $context = merge $context (dict "fsGroup" ($volume.fsGroup | int) "fsGroupChangePolicy" "OnRootMismatch") }}
         {{- end }}
-        seccompProfile:
-          type: RuntimeDefault
+        {{- include "seedbed.overridden" (list $context .Values.podSecurityContext) | nindent 8 }}
       containers:
         - name: operator
           image: {{ include "seedbed.image" . | quote }}
@@ -88,8 +89,10 @@ spec:
           {{- if $volume.claimName }}
             - name: SEEDBED_BACKUP_VOLUME
               value: /backups
+          {{- end }}
+          {{- with $mounts }}
           volumeMounts:
-            - {name: backups, mountPath: /backups}
+            {{- toYaml . | nindent 12 }}
           {{- end }}
           ports:
             - name: health
@@ -106,34 +109,12 @@ spec:
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
           securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: [ALL]
-      {{- with $volume.claimName }}
+            {{- include "seedbed.securityContext" . | nindent 12 }}
+      {{- with $volumes }}
       volumes:
-        - name: backups
-          persistentVolumeClaim: {claimName: {{ . | quote }}}
-      {{- end }}
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- with .Values.priorityClassName }}
-      priorityClassName: {{ . }}
-      {{- end }}
-      {{- with .Values.nodeSelector }}
-      nodeSelector:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.tolerations }}
-      tolerations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.affinity }}
-      affinity:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+      {{- include "seedbed.placement" . | trim | nindent 6 }}
       topologySpreadConstraints:
         {{- if .Values.topologySpreadConstraints }}
         {{- toYaml .Values.topologySpreadConstraints | nindent 8 }}

@@ -215,10 +215,10 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: seedbed
         app.kubernetes.io/instance: seedbed
-        app.kubernetes.io/version: "0.3.0"
         app.kubernetes.io/managed-by: Helm
+        app.kubernetes.io/name: seedbed
+        app.kubernetes.io/version: 0.3.0
         helm.sh/chart: seedbed-0.3.0
       annotations:
         seedbed.dev/stays-on-drain: "true"
@@ -278,16 +278,17 @@ spec:
               memory: 64Mi
           securityContext:
             allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
             capabilities:
-              drop: [ALL]
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
       priorityClassName: system-cluster-critical
       tolerations:
-        - effect: NoSchedule
-          operator: Exists
-        - effect: NoExecute
-          key: node.kubernetes.io/unreachable
-          value: never
+      - effect: NoSchedule
+        operator: Exists
+      - effect: NoExecute
+        key: node.kubernetes.io/unreachable
+        value: never
       affinity:
         nodeAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
