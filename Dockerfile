@@ -18,6 +18,16 @@ COPY tests/testbed/Cargo.toml tests/testbed/Cargo.toml
 COPY tests/testbed/program/Cargo.toml tests/testbed/program/Cargo.toml
 RUN build/release.sh /out
 
+# The image of the delivery, which also has OpenSSH's client: docker build --target delivery
+FROM debian:bookworm-slim AS delivery
+RUN apt-get update \
+    && apt-get install --yes --no-install-recommends openssh-client \
+    && rm -rf /var/lib/apt/lists/* \
+    && useradd --uid 65532 --home-dir /tmp seedbed
+COPY --from=build /out/usr/local/bin/seedbed /usr/local/bin/seedbed
+USER 65532:65532
+ENTRYPOINT ["/usr/local/bin/seedbed"]
+
 # The static program and the public CAs.
 FROM scratch
 COPY --from=build /out/ /

@@ -54,8 +54,11 @@ jobs:
       contents: write
     steps:
       - uses: actions/download-artifact@v4
+      - uses: actions/checkout@v4
+        with: {path: source}
       - uses: azure/setup-helm@v4
-      - name: Publish the image, the chart and the files
+      - uses: docker/setup-qemu-action@v3
+      - name: Publish the images, the chart and the files
         env:
           REGISTRY: ${{ vars.REGISTRY }}
           LOGIN: ${{ secrets.REGISTRY_USER }}
@@ -63,12 +66,19 @@ jobs:
           GH_TOKEN: ${{ github.token }}
         run: |
           version=${GITHUB_REF_NAME#v}
-          for folder in */; do cp "$folder"* .; done
+          for folder in ubuntu*/ macos*/; do cp "$folder"* .; done
           sha256sum seedbed-* install.sh >SHA256SUMS
           buildah login --username "$LOGIN" --password-stdin "${REGISTRY%%/*}" <<<"$PASSWORD"
           helm registry login --username "$LOGIN" --password-stdin "${REGISTRY%%/*}" <<<"$PASSWORD"
           buildah manifest create seedbed
           for archive in seedbed-*.oci.tar; do buildah manifest add seedbed "oci-archive:$archive"; done
           buildah manifest push --all seedbed "docker://$REGISTRY/seedbed:$version"
+          # The Dockerfile's stage `delivery`, with the programs from above in place of its build.
+          for architecture in amd64 arm64; do
+            mkdir -p "$architecture/out/usr/local/bin"
+            tar -xzf "seedbed-$version-linux-$architecture.tar.gz" -C "$architecture/out/usr/local/bin" seedbed
+            buildah build --arch "$architecture" --build-context "build=$architecture" --target delivery --manifest delivery source
+          done
+          buildah manifest push --all delivery "docker://$REGISTRY/seedbed-delivery:$version"
           helm push "seedbed-$version.tgz" "oci://$REGISTRY/charts"
           gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --draft --verify-tag seedbed-* install.sh SHA256SUMS

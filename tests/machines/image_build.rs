@@ -189,7 +189,11 @@ fn the_image_is_pinned_and_runs_as_nobody() {
         .iter()
         .filter_map(|line| line.strip_prefix("FROM "))
         .collect();
-    assert_eq!(stages.len(), 2, "one stage builds, the other runs");
+    assert_eq!(
+        stages[1..],
+        ["debian:bookworm-slim AS delivery", "scratch"],
+        "the operator's is the default"
+    );
     assert!(stages[0].starts_with(&format!("rust:{channel}-slim-bookworm ")));
     let workflow = read(".github/workflows/release.yaml");
     assert!(workflow.contains(&format!("container: rust:{channel}-bookworm\n")));
