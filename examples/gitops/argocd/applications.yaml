@@ -19,6 +19,8 @@ spec:
         image:
           repository: registry.example.net/seedbed
         watchNamespaces: [clusters]
+        delivery:
+        - {namespace: clusters, sshSecretName: clusters-ssh}
         admissionPolicy:
           enabled: true
   destination: {server: "https://kubernetes.default.svc", namespace: seedbed-system}

@@ -1,4 +1,5 @@
-//! `examples/gitops` with Flux itself. Helm has installed the operator, because Flux's controller for that is not built.
+//! What Flux makes of approvals, failed rollouts and pruning, with machines that boot from user data. The journey `gitops` runs
+//! the clusters of `examples/gitops`, and this only its Kustomization and its protection.
 
 use std::fs;
 
@@ -24,7 +25,20 @@ pub fn gitops(stage: &MachineStage) -> Result<()> {
     stage
         .release
         .upgrade(&checkout().join("charts/seedbed"), &protect)?;
-    let flux = Flux::start(stage, &checkout().join("examples/gitops"))?;
+    let (seed, example) = (stage.access(), checkout().join("examples/gitops"));
+    let flux = Flux::start(
+        &stage.state,
+        &seed.admin_kubeconfig(),
+        seed.netns(),
+        &example,
+    )?;
+    fs::remove_file(flux.file("clusters/production/kustomization.yaml"))?;
+    for (file, base) in FILES
+        .into_iter()
+        .zip(["base/control-plane.yaml", "base/workers.yaml"])
+    {
+        fs::copy(flux.file(base), flux.file(file))?;
+    }
     from_git(stage, &flux).with_context(|| format!("{:#?}", kustomization(stage)))
 }
 
@@ -33,13 +47,25 @@ fn from_git(stage: &MachineStage, flux: &Flux) -> Result<()> {
     let machine = fitted["machines"][0].take();
     json_patch::merge(
         &mut fitted,
-        &json!({"replicas": 1, "machines": [machine], "agent": {"image": agent::IMAGE}}),
+        &json!({
+            "replicas": 1, "machines": [machine], "agent": {"enabled": true, "image": agent::IMAGE},
+            "rollout": {"strategy": "InPlace", "approval": "Manual"},
+        }),
     );
-    edit(flux, FILES[0], &json!({"spec": fitted}))?;
+    fitted["preset"] = Value::Null;
+    let metadata = |name: &str| json!({"name": name, "namespace": NAMESPACE});
+    edit(
+        flux,
+        FILES[0],
+        &json!({"metadata": metadata(NAME), "spec": fitted}),
+    )?;
     edit(
         flux,
         FILES[1],
-        &json!({"spec": {"replicas": 0, "agent": {"image": agent::IMAGE}}}),
+        &json!({
+            "metadata": metadata("workers"),
+            "spec": {"controlPlaneRef": {"name": NAME}, "machines": [{"name": "w-1"}], "replicas": 0},
+        }),
     )?;
     let first = flux.commit()?;
     sync(stage, flux)?;

@@ -1,11 +1,11 @@
-//! `examples/gitops`: its values with the real helm, and its clusters with the real operator. `tests/e2e/layouts/flux.rs` runs Flux.
+//! `examples/gitops`: its values with the real helm, and its clusters with the real operator. The journey `gitops` runs Flux.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
-use testbed::progress;
+use testbed::{Component, build, progress};
 
 use super::{only, root, template};
 use crate::operator::Operator;
@@ -21,6 +21,48 @@ fn documents(file: &str) -> Result<Vec<Value>> {
     )?)?)
 }
 
+fn kustomized(folder: &Path) -> Result<String> {
+    let mut kubectl = Command::new(build::program(Component::Kubernetes, "kubectl")?);
+    progress::output(kubectl.arg("kustomize").arg(folder))
+}
+
+/// Kustomize breaks the base64 of a generated Secret into lines, and gives the Secret another name.
+#[test]
+fn a_generated_secret_reaches_the_machines() -> Result<()> {
+    let folder = tempfile::tempdir()?;
+    let repository = folder.path().join("repository");
+    progress::output(Command::new("cp").arg("-r").arg(path("")).arg(&repository))?;
+    let (overlay, content) = (
+        repository.join("clusters/staging"),
+        "a line of the file\n".repeat(20),
+    );
+    let append = |file: &str, text: &str| {
+        let before = std::fs::read_to_string(overlay.join(file)).unwrap_or_default();
+        std::fs::write(overlay.join(file), before + text)
+    };
+    append("motd", &content)?;
+    append(
+        "kustomization.yaml",
+        "secretGenerator: [{name: files, files: [motd]}]\n",
+    )?;
+    append(
+        "workers.yaml",
+        "  machineConfig: {files: [{path: /etc/motd, contentFrom: {secretKeyRef: {name: files, key: motd}}}]}\n",
+    )?;
+    std::fs::write(folder.path().join("all.yaml"), kustomized(&overlay)?)?;
+    let mut render = Command::new(env!("CARGO_BIN_EXE_seedbed"));
+    progress::output(
+        render
+            .args(["render", "-f", "all.yaml", "-o", "out"])
+            .current_dir(&folder),
+    )?;
+    let rendered = folder
+        .path()
+        .join("out/nodepool-staging-workers/w-1/etc/motd");
+    assert_eq!(std::fs::read_to_string(rendered)?, content);
+    Ok(())
+}
+
 #[test]
 fn both_tools_install_this_chart_and_both_clusters() -> Result<()> {
     let flux = documents("flux/operator/seedbed.yaml")?;
@@ -34,8 +76,11 @@ fn both_tools_install_this_chart_and_both_clusters() -> Result<()> {
     let file = tempfile::NamedTempFile::new()?;
     std::fs::write(&file, values.to_string())?;
     let objects = template(&["--values", &file.path().display().to_string()])?;
-    let deployment = only(&objects, "Deployment").to_string();
-    ensure!(deployment.contains("\"--watch-namespaces=clusters\""));
+    let rendered = Value::from(objects).to_string();
+    ensure!(
+        rendered.contains("\"--watch-namespaces=clusters\"")
+            && rendered.contains("seedbed-delivery:")
+    );
 
     let folders = |objects: &[Value], pointer: &str| -> Vec<PathBuf> {
         let found = objects
@@ -64,8 +109,7 @@ fn both_clusters_are_published() {
         let kubeconfig = space.service_account("one").await?;
         let operator = Operator::start_as(&space, "one", &kubeconfig, &[], program)?;
         for (name, network) in [("staging", "10.10.0."), ("production", "10.20.0.")] {
-            let text =
-                std::fs::read_to_string(path(&format!("clusters/{name}/control-plane.yaml")))?;
+            let text = kustomized(&path(&format!("clusters/{name}")))?;
             let text = text.replace("namespace: clusters", "namespace: gitops");
             let file = tempfile::NamedTempFile::new()?;
             // The stage's addresses, which refuse connections.
@@ -73,7 +117,7 @@ fn both_clusters_are_published() {
             let mut apply = stage.seed.kubectl()?;
             apply.args(["apply", "--server-side", "--validate=strict", "--filename"]);
             progress::output(apply.arg(file.path()))?;
-            space.published(name).await?;
+            space.published(&format!("{name}-cluster")).await?;
         }
         operator.stop().await
     });

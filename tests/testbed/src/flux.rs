@@ -7,9 +7,10 @@ use std::process::Command;
 
 use anyhow::Result;
 
+use super::build::{self, Component};
 use super::process::{Process, Spawn};
-use super::stage::Installation;
-use super::{packages, progress, rootfs};
+use super::state::StateDir;
+use super::{netns, packages, progress, rootfs};
 
 /// Of the repository, in the seed's network namespace.
 pub const URL: &str = "http://127.0.0.1:9418/cgi-bin/git/.git";
@@ -21,19 +22,23 @@ pub struct Flux {
 }
 
 impl Flux {
-    /// The repository has a copy of `content`, which is not committed yet.
-    pub fn start(seed: &Installation, content: &Path) -> Result<Self> {
+    /// Runs in the network namespace `netns`, from which the seed of `kubeconfig` is reached. The repository has a copy of `content`,
+    /// which is not committed yet.
+    pub fn start(
+        state: &StateDir,
+        kubeconfig: &Path,
+        netns: Option<&str>,
+        content: &Path,
+    ) -> Result<Self> {
         packages::ensure(&packages::GIT_SERVER)?;
         let programs = rootfs::made_by("go/flux.sh", &[])?;
-        seed.kubectl(&[
-            "apply",
-            "--server-side",
-            "-f",
-            &programs.join("crds").display().to_string(),
-        ])?;
-        seed.kubectl(&["wait", "--for=condition=Established", "crds", "--all"])?;
+        let mut install = netns::command(netns, "sh");
+        install
+            .args(["-ec", r#""$0" apply --server-side -f "$1"; "$0" wait --for=condition=Established crds --all"#])
+            .args([build::program(Component::Kubernetes, "kubectl")?, programs.join("crds")]);
+        progress::output(install.env("KUBECONFIG", kubeconfig))?;
         let [repository, served, storage] =
-            ["git", "git-server", "flux-storage"].map(|name| seed.state.join(name));
+            ["git", "git-server", "flux-storage"].map(|name| state.join(name));
         progress::output(Command::new("cp").arg("-r").args([content, &repository]))?;
         fs::create_dir_all(served.join("cgi-bin"))?;
         fs::create_dir_all(&storage)?;
@@ -56,7 +61,7 @@ impl Flux {
             command
                 .args(["--metrics-addr=0", "--health-addr=0"])
                 .env("RUNTIME_NAMESPACE", "flux-system");
-            command.env("KUBECONFIG", seed.access().admin_kubeconfig());
+            command.env("KUBECONFIG", kubeconfig);
             command
         };
         let mut source = controller("source-controller");
@@ -68,7 +73,7 @@ impl Flux {
             ])
             .arg(&storage);
         let how = Spawn {
-            netns: seed.access().netns().map(str::to_owned),
+            netns: netns.map(str::to_owned),
             ..Spawn::default()
         };
         let all = [
@@ -78,7 +83,7 @@ impl Flux {
         ];
         let processes = all
             .iter()
-            .map(|(name, command)| Process::spawn(&seed.state, name, command, &how));
+            .map(|(name, command)| Process::spawn(state, name, command, &how));
         Ok(Self {
             _processes: processes.collect::<Result<_>>()?,
             repository,

@@ -1,23 +1,13 @@
 apiVersion: seedbed.dev/v1alpha1
 kind: ControlPlane
 metadata:
-  name: production
-  namespace: clusters
-  annotations:
-    seedbed.dev/protected: "true"
-    argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    kustomize.toolkit.fluxcd.io/prune: disabled
+  name: cluster
 spec:
-  version: v1.37.1
-  endpoint:
-    host: api.production.example.net
-  replicas: 3
+  endpoint: {host: 10.20.0.10, virtualIP: {}}
   machines:
   - {name: cp-1, address: 10.20.0.11}
   - {name: cp-2, address: 10.20.0.12}
   - {name: cp-3, address: 10.20.0.13}
-  agent:
-    enabled: true
+  - {name: cp-4, address: 10.20.0.14}    # a spare
   rollout:
-    strategy: InPlace
     approval: Manual

@@ -1,22 +1,11 @@
 apiVersion: seedbed.dev/v1alpha1
 kind: ControlPlane
 metadata:
-  name: staging
-  namespace: clusters
-  annotations:
-    seedbed.dev/protected: "true"
-    argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    kustomize.toolkit.fluxcd.io/prune: disabled
+  name: cluster
 spec:
-  version: v1.37.1
-  endpoint:
-    host: api.staging.example.net
-  replicas: 3
+  endpoint: {host: 10.10.0.10, virtualIP: {}}
   machines:
   - {name: cp-1, address: 10.10.0.11}
   - {name: cp-2, address: 10.10.0.12}
   - {name: cp-3, address: 10.10.0.13}
-  agent:
-    enabled: true
-  rollout:
-    strategy: InPlace
+  - {name: cp-4, address: 10.10.0.14}    # a spare

@@ -1,19 +1,7 @@
 apiVersion: seedbed.dev/v1alpha1
 kind: NodePool
 metadata:
-  name: staging-workers
-  namespace: clusters
-  annotations:
-    seedbed.dev/protected: "true"
-    argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    kustomize.toolkit.fluxcd.io/prune: disabled
+  name: workers
 spec:
-  controlPlaneRef: {name: staging}
   machines:
   - {name: w-1, address: 10.10.0.21}
-  - {name: w-2, address: 10.10.0.22}
-  agent:
-    enabled: true
-  rollout:
-    strategy: InPlace
-    onDrainTimeout: Wait

@@ -33,5 +33,7 @@ spec:
     image:
       repository: registry.example.net/seedbed
     watchNamespaces: [clusters]
+    delivery:
+    - {namespace: clusters, sshSecretName: clusters-ssh}
     admissionPolicy:
       enabled: true

@@ -1,0 +1,8 @@
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+namespace: clusters
+namePrefix: production-
+resources: [../../base]
+patches:
+- path: control-plane.yaml
+- path: workers.yaml
