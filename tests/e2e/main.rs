@@ -46,6 +46,7 @@ mod etcd;
 mod etcd_reimaged;
 mod external_etcd;
 mod faults;
+mod gitops;
 mod in_place;
 mod journal;
 mod kills;
