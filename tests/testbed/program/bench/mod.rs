@@ -6,6 +6,7 @@
 //!
 //! - `bring_up`: from machines to a control plane, compared with the real kubeadm
 //! - `servers`: `seedbed up` compared with kubeadm, and the virtual IP compared with HAProxy
+//! - `delivery`: a cluster that a seed sets up, compared with `seedbed up`, and a spare
 //! - `adopt`: `seedbed adopt` of a cluster that kubeadm has made
 //! - `publish`: latency and scale of publishing machine configs
 //! - `idle`, `idle_agents`: cost of a settled operator, without and with many agents
@@ -26,6 +27,7 @@
 mod adopt;
 mod backup;
 mod bring_up;
+mod delivery;
 mod etcd_double;
 mod etcd_scale;
 mod fleet;
@@ -70,6 +72,8 @@ pub enum Benchmark {
     BringUp,
     /// `seedbed up` on servers with SSH, compared with the real kubeadm, and its virtual IP, compared with HAProxy.
     Servers,
+    /// A cluster that a seed sets up, compared with `seedbed up`, and a spare that replaces a dead server.
+    Delivery,
     /// `seedbed adopt` of three machines that the real kubeadm has set up.
     Adopt,
     /// Time from applying a ControlPlane to its published machine configs.
@@ -105,7 +109,7 @@ pub enum Benchmark {
 pub struct Arguments {
     /// Benchmarks to run (default: all).
     benchmarks: Vec<Benchmark>,
-    /// Rounds of `bring-up`; the median counts.
+    /// Rounds of `bring-up` and `delivery`; the median counts.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
     /// Tries of `latency`; the median counts.
@@ -180,6 +184,9 @@ fn measure(arguments: &Arguments, report: &mut Report) -> Result<()> {
     }
     if arguments.includes(Benchmark::Servers) {
         servers::measure(report)?;
+    }
+    if arguments.includes(Benchmark::Delivery) {
+        delivery::measure(arguments.rounds, report)?;
     }
     if arguments.includes(Benchmark::Rescue) {
         rescue::measure(report)?;
