@@ -190,6 +190,11 @@ fn assert_tree_is_in_user_data(machine: &Path, user_data: &[u8]) {
             // A script may write these although they are no part of the machine's desired state.
             let of_boot = ["/etc/hostname", "/etc/seedbed/boot-revision"];
             let mut entries = user_data::of_script(script);
+            // The revision can be there twice.
+            entries.sort_by_key(|entry| entry.path.clone());
+            entries.dedup_by(|later, first| {
+                later.path == first.path && later.content == first.content
+            });
             entries.retain(|entry| {
                 tree.contains_key(&entry.path[1..]) || !of_boot.contains(&&*entry.path)
             });
