@@ -1746,6 +1746,13 @@ spec:
               paused:
                 description: Pause reconciliation of this object. Everything that exists stays. Default false.
                 type: boolean
+              podCheck:
+                description: The end-to-end check of each Node. It runs if the control plane has agents.
+                properties:
+                  disabled:
+                    description: Removes its pods. Default false.
+                    type: boolean
+                type: object
               preset:
                 description: "Defaults for a complete cluster on plain servers, which its NodePools follow. Fields that you set win, and `seedbed render`\nshows the result. Chosen at creation; it can only be raised. Default none."
                 enum:
@@ -2105,6 +2112,10 @@ spec:
                 items:
                   description: What has become of an addon.
                   properties:
+                    etcdClusterID:
+                      description: ID of the etcd cluster that it was applied to. After a restore, it is applied again.
+                      maxLength: 16
+                      type: string
                     hash:
                       description: "Hash of the content that was last applied whole, or of the settings of a built-in addon. Absent: none was."
                       maxLength: 64
@@ -2603,6 +2614,53 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              nodeFaults:
+                description: What makes `PodsWorking` false.
+                items:
+                  description: What the pod check has found.
+                  properties:
+                    cannotReach:
+                      description: Nodes whose pods do not answer this Node's.
+                      items:
+                        maxLength: 253
+                        type: string
+                      maxItems: 3
+                      type: array
+                      x-kubernetes-list-type: atomic
+                    cause:
+                      description: What the kubelet says of the pod that does not start.
+                      maxLength: 1024
+                      type: string
+                    forwardingOff:
+                      description: The kernel setting for forwarding packets, if it is off.
+                      maxLength: 64
+                      type: string
+                    leg:
+                      description: What fails.
+                      enum:
+                      - Start
+                      - Pods
+                      - Service
+                      - Name
+                      type: string
+                    node:
+                      description: "Name of the Node. Absent: all Nodes have this fault."
+                      maxLength: 253
+                      type: string
+                    notReachedFrom:
+                      description: Nodes whose pods get no answer from this Node's.
+                      items:
+                        maxLength: 253
+                        type: string
+                      maxItems: 3
+                      type: array
+                      x-kubernetes-list-type: atomic
+                  required:
+                  - leg
+                  type: object
+                maxItems: 8
+                type: array
+                x-kubernetes-list-type: atomic
               observedGeneration:
                 description: Generation of the spec that this status is about; -1 until the operator has written one.
                 format: int64

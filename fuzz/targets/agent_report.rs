@@ -1,14 +1,18 @@
-//! Reports of agents. Whoever controls a machine controls its report.
+//! Reports of agents, and the logs of the pod check. Whoever controls a machine controls both.
 
 use seedbed::machine::host::{HostChange, HostReport};
 use seedbed::machine::member::MemberReport;
 use seedbed::machine::restore::RestoreReport;
 use seedbed::machine::{Impact, MachineReport, WantedFile};
+use seedbed_core::workload::pod_check::{Failures, PEERS};
 
 pub fn run(data: &[u8]) {
     let is_plain = |text: &str| text.chars().count() < 1_024 && !text.chars().any(char::is_control);
     let _ = HostReport::from_json(&String::from_utf8_lossy(data));
     let _ = serde_json::from_slice::<MemberReport>(data);
+    if let Some(failures) = Failures::from_log(&String::from_utf8_lossy(data)) {
+        assert!(failures.peers.len() <= PEERS);
+    }
     if let Ok(report) = RestoreReport::from_json(&String::from_utf8_lossy(data), "") {
         let unusable = report.inspected.and_then(Result::err);
         let texts = [report.member, report.failed, unusable];

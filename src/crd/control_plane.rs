@@ -210,6 +210,9 @@ pub struct ControlPlaneSpec {
     /// Backups of stacked etcd, with the keys that make them usable. Default none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<super::Backup>,
+    /// The end-to-end check of each Node. It runs if the control plane has agents.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pod_check: Option<super::PodCheck>,
     /// Checks of arguments, settings and patches that only warn. A refusal names its check, unless that guards quorum,
     /// identity or other tenants. Default none.
     #[serde(default, skip_serializing_if = "Option::is_none")]

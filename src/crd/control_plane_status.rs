@@ -75,6 +75,10 @@ pub struct ControlPlaneStatus {
     /// The webhook that makes `WritesAccepted` false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failing_webhook: Option<super::FailingWebhook>,
+    /// What makes `PodsWorking` false.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8))]
+    pub node_faults: Vec<super::NodeFault>,
     /// Static pods of the control plane and pods of the `components` that crash or cannot start, one for each component.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]

@@ -29,6 +29,7 @@ pub mod machine_config;
     reason = "KubeSchema copies `remote` to helper types, which never call what it derives"
 )]
 pub mod node_pool;
+mod pod_check;
 #[doc(hidden)]
 pub mod preset;
 mod reach;
@@ -57,6 +58,7 @@ use kube::CustomResourceExt;
 pub use kubelet::{KubeletImage, KubeletSource, KubeletUrl, ManualKubelet, NodeKubelet};
 pub use machine_config::*;
 pub use node_pool::*;
+pub use pod_check::{NodeFault, PodCheck, PodCheckLeg};
 pub use preset::{Preset, Supplied};
 pub use reach::{
     Download, FollowingStatus, Installation, NodeLocal, PublishedEndpoint, Ssh, VirtualIp,

@@ -11,7 +11,7 @@
 //! kubelet at another endpoint (`rebind`), and reboots (`reboot`). `rejoin` starts a new etcd
 //! member on an old disk, `restore` founds etcd anew, `backups` keeps encrypted backups, `last_line` says why something has
 //! ended, `member` says why etcd does not start, `node` brings a deleted Node back, and `virtual_ip` starts the process for a
-//! shared address.
+//! shared address. `pod_check` is no part of the agent, but runs from its image.
 //!
 //! Apart from backups, the agent never reveals the content of a file and writes only files of the machine config. It connects to
 //! nothing but the static pods of its machine, and a new endpoint of its cluster (`reach`). A new verb gets its route in `server`, a file of its own, and its type in `machine`, which the
@@ -53,6 +53,8 @@ cfg_select! {
         mod node;
         mod on_host;
         mod pause;
+        #[doc(hidden)]
+        pub mod pod_check;
         mod program;
         mod reach;
         mod rebind;

@@ -128,6 +128,11 @@ pub(super) fn file_at(at: &Path, path: &Path) -> io::Result<ReportedFile> {
     })
 }
 
+/// Whether a setting of the kernel is 0. The agent's pod is in the machine's network, so it sees the machine's settings.
+pub(super) fn is_off(setting: &str) -> bool {
+    std::fs::read_to_string(format!("/proc/sys/{setting}")).is_ok_and(|value| value.trim() == "0")
+}
+
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::symlink;

@@ -309,6 +309,8 @@ async fn get_report(
             api_server_version: report::api_server_version(),
             keys: report::keys(),
             reach: first.max(second),
+            ipv4_forwarding_off: report::is_off("net/ipv4/ip_forward"),
+            ipv6_forwarding_off: report::is_off("net/ipv6/conf/all/forwarding"),
             packaged: runtime::packaged(&settings.state),
             ..host.unwrap_or_default()
         };

@@ -79,6 +79,9 @@ types! {
     CONTROLLERS_RUNNING = "ControllersRunning"
     /// No unanswered admission webhook blocks writes, as a dry run shows.
     WRITES_ACCEPTED = "WritesAccepted"
+    /// On each Node, pods start, reach pods on other Nodes, reach a Service and resolve a name. Unknown where that cannot be
+    /// checked. `Ready` does not depend on it.
+    PODS_WORKING = "PodsWorking"
 }
 
 /// Longest message that metav1 allows, in bytes.
@@ -248,6 +251,8 @@ reasons! {
     WebhookDown
     /// The kubelet of a server does not answer.
     KubeletDown
+    /// The pod check has failed, as `status.nodeFaults` says.
+    PodCheckFailed
 }
 
 impl Reason {
@@ -511,7 +516,8 @@ pub fn is_stalled_outside_rollout(stored: &[Condition]) -> bool {
 pub fn without_probes(stored: &[Condition]) -> Vec<Condition> {
     let holds = |old: &&Condition| match old.type_.as_str() {
         AVAILABLE | ETCD_HEALTHY | QUORUM_HEALTHY | MEMBERSHIP_SETTLED | AGENTS_CONNECTED
-        | NODES_READY | ENDPOINT_REACHABLE | CONTROLLERS_RUNNING | WRITES_ACCEPTED => false,
+        | NODES_READY | ENDPOINT_REACHABLE | CONTROLLERS_RUNNING | WRITES_ACCEPTED
+        | PODS_WORKING => false,
         STALLED => !Reason::of(old).is_some_and(Reason::is_of_outage),
         // Machines get nothing new meanwhile.
         UP_TO_DATE => old.status == "False",

@@ -3,8 +3,8 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use seedbed_core::conditions::{
     AVAILABLE, CERTIFICATES_VALID, CONTROLLERS_RUNNING, ENDPOINT_REACHABLE, ETCD_HEALTHY,
-    MACHINE_CONFIGS_PUBLISHED, RECONCILING, Reason, STALLED, UP_TO_DATE, WRITES_ACCEPTED,
-    is_stalled_outside_rollout, is_true, true_reason,
+    MACHINE_CONFIGS_PUBLISHED, PODS_WORKING, RECONCILING, Reason, STALLED, UP_TO_DATE,
+    WRITES_ACCEPTED, is_stalled_outside_rollout, is_true, true_reason,
 };
 use seedbed_core::crd::{MachineStatus, RotationPhase};
 use seedbed_core::domain::NodeName;
@@ -81,11 +81,16 @@ impl<'a> Report<'a> {
         Self {
             is_available: is_true(conditions, AVAILABLE) && summary.phase != Phase::Deleting,
             warnings: warnings(conditions, has_details),
-            unknown: [ENDPOINT_REACHABLE, CONTROLLERS_RUNNING, WRITES_ACCEPTED]
-                .into_iter()
-                .filter_map(|check| find(conditions, check))
-                .filter(|check| check.status == "Unknown" && !check.message.is_empty())
-                .collect(),
+            unknown: [
+                ENDPOINT_REACHABLE,
+                CONTROLLERS_RUNNING,
+                WRITES_ACCEPTED,
+                PODS_WORKING,
+            ]
+            .into_iter()
+            .filter_map(|check| find(conditions, check))
+            .filter(|check| check.status == "Unknown" && !check.message.is_empty())
+            .collect(),
             etcd,
             ready_machines: ready.len(),
             spares: listed - ready.len() - unready.len(),

@@ -227,6 +227,7 @@ fn under_way(reason: Reason) -> Phase {
         | Reason::ControllerDown
         | Reason::WebhookDown
         | Reason::KubeletDown
+        | Reason::PodCheckFailed
         | Reason::Blocked => Phase::Degraded,
     }
 }

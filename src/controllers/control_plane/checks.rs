@@ -1,4 +1,5 @@
-//! Checks what a ready API server does not prove: the endpoint, the two controllers, and that admission lets writes pass.
+//! Checks what a ready API server does not prove: the endpoint, the two controllers, that admission lets writes pass, and that
+//! pods work (`pod_check`).
 //!
 //! Only the diagnosis uses the results. The checks run beside the reconciles, so that no rollout or repair waits for them.
 
@@ -14,9 +15,10 @@ use seedbed_clients::kube_ext::call::CallError;
 use seedbed_clients::workload::checks::{dry_run, explain_refusal, renewal};
 use seedbed_clients::workload::{Readiness, readyz};
 use seedbed_core::conditions::{
-    CONTROLLERS_RUNNING, Conditions, ENDPOINT_REACHABLE, Reason, State, WRITES_ACCEPTED,
+    CONTROLLERS_RUNNING, Conditions, ENDPOINT_REACHABLE, PODS_WORKING, Reason, State,
+    WRITES_ACCEPTED,
 };
-use seedbed_core::crd::{ControlPlaneStatus, FailingWebhook};
+use seedbed_core::crd::{ControlPlaneStatus, FailingWebhook, NodeFault};
 use seedbed_core::domain::{HostPort, rfc3339};
 use seedbed_core::machine::MachinePod;
 use seedbed_core::machine::host::Reach;
@@ -26,22 +28,31 @@ use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::live::Live;
+use super::pod_check::{self, Verdict};
 use super::published::Published;
 
-/// The conditions, in the order of [`Round::outcomes`], each with the reason for its failure.
-const CHECKS: [(&str, Reason); 3] = [
-    (ENDPOINT_REACHABLE, Reason::EndpointDown),
-    (CONTROLLERS_RUNNING, Reason::ControllerDown),
-    (WRITES_ACCEPTED, Reason::WebhookDown),
+/// The conditions, in the order of [`Round::outcomes`], each with the reason for its failure, and how long that lasts before it counts.
+const CHECKS: [(&str, Reason, Duration); 4] = [
+    (ENDPOINT_REACHABLE, Reason::EndpointDown, CONFIRMATION),
+    (CONTROLLERS_RUNNING, Reason::ControllerDown, CONFIRMATION),
+    (WRITES_ACCEPTED, Reason::WebhookDown, CONFIRMATION),
+    // A probe has failed twice before it says so.
+    (
+        PODS_WORKING,
+        Reason::PodCheckFailed,
+        Duration::from_secs(10),
+    ),
 ];
 /// Shortest time between two rounds that pass.
 const PERIOD: Duration = Duration::from_secs(25);
 /// The same while something fails.
 const RETRY: Duration = Duration::from_secs(5);
-/// How long a failure lasts before it counts. A virtual IP or a Lease moves to another machine in less.
+/// A virtual IP or a Lease moves to another machine in less.
 const CONFIRMATION: Duration = Duration::from_secs(20);
 /// How long a reconcile waits for a round. A later one gets the result of a slower round.
 const GLANCE: Duration = Duration::from_millis(300);
+/// When that later one comes.
+const COLLECT: Duration = Duration::from_secs(2);
 /// A leader renews its Lease every two seconds.
 const RENEWED: SignedDuration = SignedDuration::from_secs(10);
 
@@ -54,7 +65,8 @@ enum Outcome {
 
 #[derive(Clone, Debug)]
 struct Round {
-    outcomes: [Outcome; 3],
+    outcomes: [Outcome; 4],
+    pods: Verdict,
     webhook: Option<FailingWebhook>,
     /// For `status.reachedEndpoint`.
     reached: Option<String>,
@@ -73,7 +85,7 @@ struct History {
     round: Round,
     ended: Duration,
     /// Since when each check has failed in every round.
-    failing_since: [Option<Duration>; 3],
+    failing_since: [Option<Duration>; 4],
 }
 
 /// What a reconcile knows of the checks.
@@ -102,8 +114,14 @@ impl History {
         }
     }
 
-    fn has_failure(&self) -> bool {
-        self.failing_since.iter().any(Option::is_some)
+    /// How long after this round the next one is due.
+    fn pause(&self) -> Duration {
+        let has_failure = self.failing_since.iter().any(Option::is_some);
+        if has_failure || self.round.pods.is_under_way {
+            RETRY
+        } else {
+            PERIOD
+        }
     }
 }
 
@@ -113,7 +131,7 @@ impl Checked {
         let Some(history) = &self.history else {
             return;
         };
-        for (index, (check, reason)) in CHECKS.into_iter().enumerate() {
+        for (index, (check, reason, confirmation)) in CHECKS.into_iter().enumerate() {
             match &history.round.outcomes[index] {
                 Outcome::Passed => conditions.set(check, true, Reason::AsDesired, ""),
                 Outcome::Unknown(why) => {
@@ -123,7 +141,7 @@ impl Checked {
                 Outcome::Failed(_) if conditions.state(check) == Some(State::False) => {}
                 Outcome::Failed(why)
                     if history.failing_since[index]
-                        .is_some_and(|since| history.ended >= since + CONFIRMATION) =>
+                        .is_some_and(|since| history.ended >= since + confirmation) =>
                 {
                     conditions.set(check, false, reason, why);
                 }
@@ -138,10 +156,25 @@ impl Checked {
         if let Some(History { round, .. }) = &self.history {
             webhook = round.webhook.clone().or(webhook);
             status.reached_endpoint.clone_from(&round.reached);
+            let stored = std::mem::take(&mut status.node_faults);
+            // The kubelet's message has a new ID at each attempt, which would be a write.
+            let with_first_cause = |fault: &NodeFault| {
+                let is_same = |old: &&NodeFault| (&old.node, old.leg) == (&fault.node, fault.leg);
+                let first = stored
+                    .iter()
+                    .find(is_same)
+                    .filter(|old| old.cause.is_some());
+                first.unwrap_or(fault).clone()
+            };
+            status.node_faults = round.pods.faults.iter().map(with_first_cause).collect();
         }
-        let is_blocked =
-            |check: &Condition| check.type_ == WRITES_ACCEPTED && check.status == "False";
-        status.failing_webhook = webhook.filter(|_| status.conditions.iter().any(is_blocked));
+        let has_failed = |type_: &str| {
+            let is_it = |check: &Condition| check.type_ == type_ && check.status == "False";
+            status.conditions.iter().any(is_it)
+        };
+        let (is_blocked, has_faults) = (has_failed(WRITES_ACCEPTED), has_failed(PODS_WORKING));
+        status.failing_webhook = webhook.filter(|_| is_blocked);
+        status.node_faults.retain(|_| has_faults);
     }
 }
 
@@ -159,9 +192,9 @@ pub async fn look(published: &Published<'_>, live: &Live) -> Checked {
         .unwrap_or_else(PoisonError::into_inner)
         .take();
     if !live.any_ready() {
-        let unknown = || Outcome::Unknown(String::new());
         let round = Round {
-            outcomes: [unknown(), unknown(), unknown()],
+            outcomes: CHECKS.map(|_| Outcome::Unknown(String::new())),
+            pods: Verdict::default(),
             webhook: None,
             reached: reached_before(published),
         };
@@ -170,9 +203,9 @@ pub async fn look(published: &Published<'_>, live: &Live) -> Checked {
             requeue: None,
         };
     }
-    let is_due = history.as_ref().is_none_or(|last| {
-        clock.monotonic() >= last.ended + if last.has_failure() { RETRY } else { PERIOD }
-    });
+    let is_due = history
+        .as_ref()
+        .is_none_or(|last| clock.monotonic() >= last.ended + last.pause());
     if running.is_none() && is_due {
         running = start(published, live);
     }
@@ -184,7 +217,16 @@ pub async fn look(published: &Published<'_>, live: &Live) -> Checked {
             .ok()
             .map(|round| History::after(history.as_ref(), round, clock.monotonic()));
     }
-    let is_unsettled = running.is_some() || history.as_ref().is_some_and(History::has_failure);
+    let requeue = match &history {
+        _ if running.is_some() => Some(COLLECT),
+        // Without probes, a control plane may rest for longer.
+        Some(last) if last.pause() == RETRY || last.round.pods.is_running => Some(
+            (last.ended + last.pause())
+                .saturating_sub(clock.monotonic())
+                .max(COLLECT),
+        ),
+        _ => None,
+    };
     *checks
         .running
         .lock()
@@ -194,10 +236,7 @@ pub async fn look(published: &Published<'_>, live: &Live) -> Checked {
         .lock()
         .unwrap_or_else(PoisonError::into_inner)
         .clone_from(&history);
-    Checked {
-        history,
-        requeue: is_unsettled.then_some(RETRY),
-    }
+    Checked { history, requeue }
 }
 
 fn start(published: &Published<'_>, live: &Live) -> Option<AbortOnDropHandle<Round>> {
@@ -245,18 +284,29 @@ fn start(published: &Published<'_>, live: &Live) -> Option<AbortOnDropHandle<Rou
             !arguments.any(|argument| is_other(&argument.name, &argument.value)),
         )
     });
+    let pods = pod_check::round(published, live, client.clone());
     Some(AbortOnDropHandle::new(tokio::spawn(async move {
-        let ((endpoint, reached), controllers, (writes, webhook)) = futures::join!(
+        let ((endpoint, reached), controllers, (writes, webhook), pods) = futures::join!(
             endpoint.boxed(),
             check_leases(&client, leases).boxed(),
-            check_writes(&client).boxed()
+            check_writes(&client).boxed(),
+            pods
         );
         Round {
-            outcomes: [endpoint, controllers, writes],
+            outcomes: [endpoint, controllers, writes, outcome_of(&pods)],
+            pods,
             webhook,
             reached,
         }
     })))
+}
+
+fn outcome_of(pods: &Verdict) -> Outcome {
+    match &pods.unchecked {
+        _ if !pods.faults.is_empty() => Outcome::Failed("see status.nodeFaults".to_owned()),
+        Some(why) => Outcome::Unknown(why.clone()),
+        None => Outcome::Passed,
+    }
 }
 
 fn reached_before(published: &Published<'_>) -> Option<String> {

@@ -22,6 +22,7 @@ mod next_release;
 mod observe;
 mod old_disks;
 pub(crate) mod plan;
+mod pod_check;
 mod probe;
 mod progress;
 mod publish;

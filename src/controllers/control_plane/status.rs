@@ -9,9 +9,9 @@ use seedbed_clients::kube_ext::owner::is_controlled_by;
 use seedbed_core::conditions::set_backed_up;
 use seedbed_core::conditions::{
     AGENTS_CONNECTED, AVAILABLE, CERTIFICATES_VALID, CONTROLLERS_RUNNING, Cause, Conditions,
-    ENDPOINT_REACHABLE, ETCD_HEALTHY, MACHINE_CONFIGS_PUBLISHED, MEMBERSHIP_SETTLED, PAUSED, READY,
-    RECONCILING, Reason, STALLED, State, UP_TO_DATE, WRITES_ACCEPTED, first_to_expire, is_true,
-    without_probes,
+    ENDPOINT_REACHABLE, ETCD_HEALTHY, MACHINE_CONFIGS_PUBLISHED, MEMBERSHIP_SETTLED, PAUSED,
+    PODS_WORKING, READY, RECONCILING, Reason, STALLED, State, UP_TO_DATE, WRITES_ACCEPTED,
+    first_to_expire, is_true, without_probes,
 };
 use seedbed_core::crd::{
     BackupStatus, ControlPlane, ControlPlaneStatus, EtcdCluster, MachineStatus, RotationPhase,
@@ -47,6 +47,7 @@ const TYPES: &[&str] = &[
     ENDPOINT_REACHABLE,
     CONTROLLERS_RUNNING,
     WRITES_ACCEPTED,
+    PODS_WORKING,
 ];
 /// Conditions that `Ready` depends on.
 const NEEDED: [&str; 4] = [

@@ -158,7 +158,7 @@ pub fn refusing(agents: &Accounts, attempts: &Attempts) -> Vec<Cause> {
 }
 
 /// Whether a machine is due to get a new agent.
-pub(super) fn lacks_agent(account: &Account) -> bool {
+pub fn lacks_agent(account: &Account) -> bool {
     let mut lacking = account.lacking.iter();
     lacking.any(|file| file.path == AGENT_MANIFEST)
 }

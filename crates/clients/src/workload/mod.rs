@@ -13,6 +13,7 @@
 //! accept writes (`writes`), and a controller manager and a scheduler have to lead (`leaders`).
 //!
 //! `addon_client` applies the manifests of users, `system_pods` finds those that do not run, and `dns` whether CoreDNS is spread.
+//! `pod_check` tries on each Node what any pod needs.
 //!
 //! This module never deletes an object that kubeadm would make, not even those of an addon that was disabled later. Nor does
 //! kubeadm. The operator never makes Secret `kubeadm-certs`, because machines get their keys by machine config, but a person
@@ -33,6 +34,8 @@ mod leaders;
 pub mod network_plugin;
 mod nodes;
 pub mod pages;
+#[doc(hidden)]
+pub mod pod_check;
 mod prepull;
 mod requests;
 #[doc(hidden)]

@@ -142,10 +142,21 @@ pub async fn has_objects(
         kind: String::new(),
         plural: plural.to_owned(),
     };
-    let api: Api<PartialObjectMeta> = Api::all_with(client.clone(), &resource);
-    let first = ListParams::default().limit(1);
+    has_objects_where(
+        &Api::all_with(client.clone(), &resource),
+        ListParams::default(),
+    )
+    .await
+}
+
+/// The same for the objects that `which` selects.
+pub(super) async fn has_objects_where(
+    api: &Api<PartialObjectMeta>,
+    which: ListParams,
+) -> Result<bool, CallError> {
+    let first = which.limit(1);
     let asked = async {
-        match list(&api, &first).await {
+        match list(api, &first).await {
             Ok(page) => Ok(!page.items.is_empty() || !page.is_whole),
             // An API that is not served is no object that is missing, so the answer has no reason.
             Err(kube::Error::Api(status)) if status.code == 404 => Ok(false),

@@ -16,7 +16,8 @@ use seedbed_core::domain::{NodeName, untrusted};
 use super::client::CALL_DEADLINE;
 use super::dns::CrowdedDns;
 use super::drain_rules::is_mirror;
-use super::pages::{has_objects, pages};
+use super::pages::pages;
+use super::pod_check::has_other_policies;
 use crate::kube_ext::call::{CallError, within};
 use crate::kube_ext::read::{Foreign, get_opt};
 
@@ -84,9 +85,8 @@ pub async fn system_pods(
                 .and_then(of_deployment),
         );
     }
-    let policies = ["networkpolicies", "v1", "networking.k8s.io"];
     let mut found = SystemPods {
-        has_unenforced_policies: ignores_policies && has_objects(client, policies).await?,
+        has_unenforced_policies: ignores_policies && has_other_policies(client, false).await?,
         ..SystemPods::default()
     };
     let static_pods = ListParams::default().labels("tier=control-plane");

@@ -24,6 +24,13 @@ pub(super) enum Command {
     /// Compete for the virtual IP and forward its connections, as systemd does.
     #[command(hide = true)]
     VirtualIp(virtual_ip::Machine),
+    /// Check the network of a Node from a pod, as the DaemonSet seedbed-pod-check does.
+    #[command(hide = true)]
+    PodCheck {
+        /// A name to resolve.
+        #[arg(long)]
+        resolve: Option<String>,
+    },
 }
 
 pub(super) fn run(command: &Command) -> Result<(), Box<dyn Error>> {
@@ -36,6 +43,9 @@ pub(super) fn run(command: &Command) -> Result<(), Box<dyn Error>> {
         Command::RestartKubelet(settings) => {
             executor()?.block_on(agent::restart_kubelet(settings));
             Ok(())
+        }
+        Command::PodCheck { resolve } => {
+            Ok(executor()?.block_on(agent::pod_check::run(resolve.as_deref()))?)
         }
         Command::RestoreEtcd(settings) => Ok(agent::restore_etcd(settings)?),
         Command::VirtualIp(machine) => executor()?

@@ -51,6 +51,11 @@ pub struct HostReport {
     /// The kubelet does not listen, or says that it is not healthy, although no change restarts it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub kubelet_down: bool,
+    /// Its kernel forwards no packets of this family.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub ipv4_forwarding_off: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub ipv6_forwarding_off: bool,
     /// The programs that its last upgrade has left alone.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub packaged: BTreeSet<Program>,

@@ -23,6 +23,8 @@ pub mod node_marks;
 pub mod node_view;
 mod objects;
 #[doc(hidden)]
+pub mod pod_check;
+#[doc(hidden)]
 pub mod rbac;
 mod readiness;
 #[doc(hidden)]

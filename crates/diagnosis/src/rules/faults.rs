@@ -11,7 +11,7 @@ use super::facts::Facts;
 use super::finding::{Cause, Finding};
 use super::machine::{Machine, State};
 use super::shell::{Shell, is_script};
-use super::{addons, delivery};
+use super::{addons, delivery, pods};
 use crate::probes::Symptom;
 use crate::probes::{Port, Probes, Service};
 use crate::{Phase, Tone, is_false, joined};
@@ -30,6 +30,11 @@ pub(super) fn of_machines(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Vec<Fi
         match machine.state {
             // A network plugin that fails keeps its Node from being Ready.
             State::Broken(Cause::NodeNotReady) if !own.is_empty() => found.append(&mut own),
+            State::Broken(cause)
+                if cause.is_of_pods() && own.iter().any(|it| it.cause == Cause::PodFailing) =>
+            {
+                found.append(&mut own);
+            }
             State::Broken(cause) => {
                 let evidence = own
                     .iter()
@@ -164,6 +169,9 @@ pub(super) fn of_fault(shell: &Shell<'_>, machine: &Machine<'_>, cause: Cause) -
                     "bring back the machine or the route to it, or replace it in spec.machines and apply that",
                     shell.up(),
                 )
+        }
+        _ if let Some(fault) = machine.node_fault.filter(|_| cause.is_of_pods()) => {
+            pods::finding(shell, fault, Some(machine))
         }
         _ => {
             of_static_pods(shell, machine, cause).unwrap_or_else(|| of_host(shell, machine, cause))

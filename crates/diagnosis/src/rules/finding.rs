@@ -63,6 +63,10 @@ causes! {
     PodFailing,
     NodeNotReady,
     AgentDown,
+    PodsCannotStart,
+    PodsCutOff,
+    ServicesUnreachable,
+    NamesUnresolved,
     // The control plane waits for a person.
     Paused,
     Moved,
@@ -107,6 +111,11 @@ impl Cause {
             _ if self < Self::OperatorLate => Tone::Warning,
             _ => Tone::Progressing,
         }
+    }
+
+    /// Whether the pod check has found it.
+    pub fn is_of_pods(self) -> bool {
+        (Self::PodsCannotStart..=Self::NamesUnresolved).contains(&self)
     }
 
     /// Whether it is wrong even on a machine that is still starting. A command that waits reports only these at first.

@@ -4,7 +4,7 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use seedbed_core::conditions::{FOUNDED, MEMBERSHIP_SETTLED};
 use seedbed_core::crd::{
-    self, AgentStatus, EtcdCluster, MachineStatus, MemberRole, MemberStatus, NodePool,
+    self, AgentStatus, EtcdCluster, MachineStatus, MemberRole, MemberStatus, NodeFault, NodePool,
     RolloutPhase, WorkerStatus,
 };
 use seedbed_core::machine::member::MemberFault;
@@ -15,6 +15,7 @@ use seedbed_core::objects::ledger::{self, is_restored};
 
 use super::facts::{Facts, STARTING, outdated_since};
 use super::finding::Cause;
+use super::pods;
 use crate::probes::{Node, Port, Service};
 use crate::{Phase, Tone, find, node_pool};
 
@@ -81,6 +82,7 @@ pub struct Machine<'a> {
     pub(super) member: Option<&'a MemberStatus>,
     pub(super) agent: Option<&'a AgentStatus>,
     pub(super) node: Option<&'a Node>,
+    pub(super) node_fault: Option<&'a NodeFault>,
     pub(super) ports: Vec<(Service, Port)>,
     pub(super) delivery: Option<Report>,
     /// It should have an agent, which has yet to answer for the first time.
@@ -331,6 +333,8 @@ impl<'a> Machine<'a> {
     /// Adds what the command has seen itself, which is newer than the status.
     fn probed(mut self, facts: &Facts<'a>) -> Self {
         let probes = facts.probes;
+        let mut faults = pods::faults(facts).iter();
+        self.node_fault = faults.find(|fault| fault.node.as_deref() == Some(self.name));
         if probes.operator.is_stopped() {
             (self.message, self.member, self.agent, self.is_api_ready) = (None, None, None, None);
         }
@@ -448,7 +452,7 @@ impl<'a> Machine<'a> {
                 _ if !self.has_node => Cause::NodeMissing,
                 _ if !self.is_node_ready => Cause::NodeNotReady,
                 _ if self.agent_answers() == Some(false) => Cause::AgentDown,
-                _ => return None,
+                _ => pods::cause(self.node_fault?),
             },
         )
     }

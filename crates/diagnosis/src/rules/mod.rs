@@ -1,7 +1,7 @@
 //! The rules: facts go in, and findings come out. Consequences fold into their cause.
 //!
 //! `machine` gives each machine a state, and `faults` explains the broken ones. `cluster` has what stops everything, `object` what
-//! any kind may wait for, `changes` what is planned, `delivery` what the seed's delivery reports, `addons` what is optional, and `upkeep` the rest. `outage` takes over when no
+//! any kind may wait for, `changes` what is planned, `delivery` what the seed's delivery reports, `pods` what the pod check has found, `addons` what is optional, and `upkeep` the rest. `outage` takes over when no
 //! object can be read. `ready` says when `seedbed up` may end, and `shell` writes the commands.
 
 mod addons;
@@ -14,6 +14,7 @@ mod finding;
 mod machine;
 mod object;
 mod outage;
+mod pods;
 mod ready;
 mod shell;
 #[cfg(test)]
@@ -154,7 +155,7 @@ fn add_endpoint(found: &mut Vec<Finding>, endpoint: Option<Finding>) {
             Cause::AddonUnready,
             Cause::PortBlocked,
         ];
-        found.retain(|finding| !follow.contains(&finding.cause));
+        found.retain(|finding| !follow.contains(&finding.cause) && !finding.cause.is_of_pods());
     }
     found.extend(endpoint);
 }
@@ -175,10 +176,23 @@ fn findings(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Vec<Finding> {
         return vec![restore];
     }
     let mut found = faults::of_machines(facts, machines);
+    // A system pod that fails explains more, and so does a machine that is down with CoreDNS on it.
+    if found
+        .iter()
+        .all(|it| it.cause.is_of_pods() || it.cause == Cause::AddonUnready)
+    {
+        found.extend(pods::of_other_nodes(facts, machines));
+    }
     add_endpoint(&mut found, cluster::of_endpoint(facts, machines));
     found.extend(cluster::of_checks(facts));
     let has = |causes: &[Cause]| found.iter().any(|it| causes.contains(&it.cause));
-    let has_failing_pods = has(&[Cause::EndpointDown, Cause::PodFailing, Cause::NoNetwork]);
+    let has_failing_pods = has(&[
+        Cause::EndpointDown,
+        Cause::PodFailing,
+        Cause::NoNetwork,
+        Cause::PodsCannotStart,
+        Cause::PodsCutOff,
+    ]);
     let has_failing_addon = has(&[Cause::AddonUnready]);
     let is_held_by_machine = has(&[
         Cause::MachineDown,

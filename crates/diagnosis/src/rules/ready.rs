@@ -43,7 +43,10 @@ impl Report<'_> {
             .partition(|machine| is_left_out(machine));
         let lacks_server = left_out.iter().any(|machine| machine.is_server);
         let blocks = |finding: &&Finding| {
-            finding.cause.tone() == Tone::Critical || finding.cause == Cause::OperatorLate
+            let is_lacking = |name: &String| lacking.iter().any(|machine| machine.name == name);
+            finding.cause.tone() == Tone::Critical
+                || finding.cause == Cause::OperatorLate
+                || (finding.cause.is_of_pods() && finding.machine.as_ref().is_none_or(is_lacking))
         };
         if let Some(finding) = self.findings.iter().find(blocks) {
             return Some(Obstacle::Finding(finding));

@@ -131,6 +131,7 @@ fn control_plane() -> Value {
             {"name": "d", "builtin": {"name": "flannel", "version": "v0.29.0", "imageRepository": "example.net/a"}},
         ],
         "excludeFromLoadBalancers": false,
+        "podCheck": {"disabled": true},
         "agent": agent(),
         "apiServer": api_server,
         "backup": backup(),

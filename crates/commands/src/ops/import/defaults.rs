@@ -148,6 +148,7 @@ pub(super) fn empty() -> ControlPlaneSpec {
         machine_config: None,
         rollout: None,
         backup: None,
+        pod_check: None,
         encryption: None,
         ignore_checks: None,
         paused: None,

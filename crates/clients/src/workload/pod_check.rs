@@ -1,0 +1,334 @@
+//! Keeps the objects of the pod check in a workload cluster, and reads its results. `seedbed_core::workload::pod_check` has the design.
+
+mod pod;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use futures::future::{join_all, try_join_all};
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::api::apps::v1::DaemonSet;
+use k8s_openapi::api::core::v1::{Event, Node, Pod};
+use k8s_openapi::api::networking::v1::NetworkPolicy;
+use kube::api::{DeleteParams, DynamicObject, ListParams, LogParams, Patch};
+use kube::core::{ApiResource, PartialObjectMeta};
+use kube::{Api, Client, ResourceExt};
+use seedbed_core::bounds::Bound;
+use seedbed_core::crd::{NodeFault, PodCheckLeg};
+use seedbed_core::domain::{rfc3339, sha256_hex, untrusted};
+use seedbed_core::workload::pod_check::{
+    ANNOTATION_PEERS, ANNOTATION_STARTED, Failures, LABEL, NAME, NAMESPACE, Suspect, peers,
+    start_pod,
+};
+use serde_json::{Value, json};
+
+use self::pod::{CheckPod, State};
+use super::FIELD_MANAGER;
+use super::client::{CALL_DEADLINE, patch_params, post_params};
+use super::pages::{has_objects_where, pages};
+use crate::kube_ext::apply::server_side_apply;
+use crate::kube_ext::call::{CallError, is_outdated, send, within};
+use crate::kube_ext::read::Foreign;
+
+impl Foreign for Event {}
+
+const ANNOTATION_HASH: &str = "seedbed.dev/hash";
+/// Most pods that one round writes to, and most that it looks into. Later rounds take the others.
+const AT_ONCE: usize = 32;
+/// How often each Node starts a pod, and how often while another pod waits there.
+const START_PERIOD: SignedDuration = SignedDuration::from_mins(10);
+const START_RETRY: SignedDuration = SignedDuration::from_mins(1);
+/// How long a pod may take to start, and how long a Node's network may take once the Node is Ready.
+const STARTING: SignedDuration = SignedDuration::from_secs(45);
+
+/// What one round has seen.
+#[derive(Default)]
+pub struct Seen {
+    /// The probes whose word counts.
+    pub nodes: BTreeMap<IpAddr, String>,
+    /// Each with the addresses of its Node and of its probe.
+    pub suspects: Vec<(Suspect, [IpAddr; 2])>,
+    /// No probe is Ready.
+    pub are_all_unready: bool,
+    /// Nodes on which no pod starts.
+    pub stuck: Vec<NodeFault>,
+    /// Why the check says nothing of a Node, for the first such Node.
+    pub unchecked: Option<String>,
+    /// A short-lived pod has yet to end, or probes have yet to get their peers.
+    pub is_under_way: bool,
+}
+
+fn resources() -> [ApiResource; 2] {
+    [
+        ApiResource::erase::<NetworkPolicy>(&()),
+        ApiResource::erase::<DaemonSet>(&()),
+    ]
+}
+
+/// Makes the `objects` exist as they are given; `None`: deletes them.
+pub async fn keep(client: &Client, objects: Option<[Value; 2]>) -> Result<(), CallError> {
+    for (index, resource) in resources().iter().enumerate() {
+        let api = Api::<DynamicObject>::namespaced_with(client.clone(), NAMESPACE, resource);
+        let stored = within(CALL_DEADLINE, api.get_metadata_opt(NAME)).await?;
+        let Some(mut object) = objects.as_ref().map(|objects| objects[index].clone()) else {
+            if stored.is_some() {
+                let params = DeleteParams::background();
+                within(CALL_DEADLINE, send(&api, |to| to.delete(NAME, &params))).await?;
+            }
+            continue;
+        };
+        let hash = sha256_hex(object.to_string());
+        if stored.is_none_or(|stored| stored.annotations().get(ANNOTATION_HASH) != Some(&hash)) {
+            object["metadata"]["annotations"][ANNOTATION_HASH] = hash.into();
+            server_side_apply(client, resource, &object, FIELD_MANAGER, CALL_DEADLINE).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Whether NetworkPolicies other than that of the check exist, in all namespaces or only beside CoreDNS.
+pub async fn has_other_policies(client: &Client, is_beside_dns: bool) -> Result<bool, CallError> {
+    let [policies, _] = resources();
+    let api: Api<PartialObjectMeta> = match is_beside_dns {
+        true => Api::namespaced_with(client.clone(), NAMESPACE, &policies),
+        false => Api::all_with(client.clone(), &policies),
+    };
+    has_objects_where(&api, ListParams::default().labels(&format!("!{LABEL}"))).await
+}
+
+/// One round. Short-lived pods are only made if it `may_start` them.
+pub async fn look(client: &Client, may_start: bool, now: Timestamp) -> Result<Seen, CallError> {
+    let api = Api::<Pod>::namespaced(client.clone(), NAMESPACE);
+    let (ours, most) = (
+        ListParams::default().labels(LABEL),
+        2 * Bound::Nodes.limit(),
+    );
+    let (pods, _) = pages(&api, &ours, most, Bound::KeptBytes, CheckPod::of).await?;
+    let (starts, mut probes): (Vec<_>, Vec<_>) = pods.into_iter().partition(|pod| pod.is_start);
+    probes.sort_by(|one, other| one.node.cmp(&other.node));
+    let running = Vec::from_iter(probes.iter().filter(|pod| pod.running().is_some()));
+    let mut seen = Seen {
+        are_all_unready: running.iter().all(|pod| !pod.is_ready),
+        ..Seen::default()
+    };
+    seen.unchecked = probes.iter().find_map(|pod| match &pod.state {
+        State::Unfit(why) => Some(format!("the pod check does not run on {}: {why}", pod.node)),
+        _ => None,
+    });
+    if probes.is_empty() {
+        seen.unchecked = Some(format!("DaemonSet {NAME} in {NAMESPACE} has no pods yet"));
+    }
+    for pod in running.iter().filter(|pod| pod.is_ready) {
+        seen.nodes
+            .extend(pod.running().map(|[_, own]| (own, pod.node.clone())));
+    }
+    let doubtful = probes
+        .iter()
+        .chain(&starts)
+        .filter(|pod| pod.is_doubtful(now));
+    for (pod, found) in join_all(
+        doubtful
+            .take(AT_ONCE)
+            .map(async |pod| (pod, examine(&api, pod, now).await)),
+    )
+    .await
+    {
+        match (found, pod.running()) {
+            (Ok(Some(Examined::Stuck(fault))), _) => seen.stuck.push(fault),
+            (Ok(Some(Examined::Unready(suspect))), Some(addresses)) => {
+                seen.nodes.insert(addresses[1], pod.node.clone());
+                seen.suspects.push((suspect, addresses));
+            }
+            (Err(why), _) => {
+                seen.unchecked = Some(format!(
+                    "the pod check on {} cannot be read: {why}",
+                    pod.node
+                ));
+            }
+            _ => {}
+        }
+    }
+    seen.stuck.sort_by(|one, other| one.node.cmp(&other.node));
+    seen.stuck.dedup_by(|one, other| one.node == other.node);
+    let has_introduced = introduce(&api, &running).await?;
+    let is_starting = Box::pin(start(&api, &running, &starts, may_start, now)).await?;
+    seen.is_under_way = has_introduced || is_starting;
+    Ok(seen)
+}
+
+enum Examined {
+    Stuck(NodeFault),
+    Unready(Suspect),
+}
+
+/// `None`: its Node is not Ready, or only just, so nothing can be expected of it.
+async fn examine(
+    api: &Api<Pod>,
+    pod: &CheckPod,
+    now: Timestamp,
+) -> Result<Option<Examined>, String> {
+    let client = api.clone().into_client();
+    let node = super::node(&client, &pod.node).await;
+    if !node
+        .map_err(|error| error.to_string())?
+        .is_some_and(|node| is_settled(&node, now))
+    {
+        return Ok(None);
+    }
+    if pod.running().is_some() {
+        let last_line = LogParams {
+            tail_lines: Some(1),
+            limit_bytes: Some(1024),
+            ..LogParams::default()
+        };
+        // The error is left out, because it has a new port number each time, which would be a write of the status.
+        let log = within(CALL_DEADLINE, api.logs(&pod.name, &last_line)).await;
+        let failures = log.ok().and_then(|log| Failures::from_log(&log));
+        return Ok(Some(Examined::Unready(Suspect {
+            node: pod.node.clone(),
+            failures: failures
+                .ok_or_else(|| format!("pod {} is not Ready, and has no readable log", pod.name))?,
+            forwarding_off: None,
+        })));
+    }
+    let events = Api::<Event>::namespaced(client, NAMESPACE);
+    let own = ListParams::default().fields(&format!("involvedObject.uid={}", pod.uid));
+    let events = pages(&events, &own, 64, Bound::KeptBytes, Some).await;
+    let events = events.map(|(events, _)| events).unwrap_or_default();
+    let last = events
+        .into_iter()
+        .max_by_key(|event| event.last_timestamp.clone());
+    // An image may take longer.
+    if last
+        .as_ref()
+        .is_some_and(|event| event.reason.as_deref() == Some("Pulling"))
+    {
+        return Ok(None);
+    }
+    let warning = last.filter(|event| event.type_.as_deref() == Some("Warning"));
+    Ok(Some(Examined::Stuck(NodeFault {
+        node: Some(pod.node.clone()),
+        leg: PodCheckLeg::Start,
+        cause: warning.and_then(|event| Some(untrusted(&event.message?, 500))),
+        ..NodeFault::default()
+    })))
+}
+
+fn is_settled(node: &Node, now: Timestamp) -> bool {
+    let conditions = node
+        .status
+        .iter()
+        .flat_map(|status| status.conditions.iter().flatten());
+    let mut ready = conditions.filter(|one| one.type_ == "Ready" && one.status == "True");
+    ready.any(|one| {
+        (one.last_transition_time.as_ref())
+            .is_none_or(|since| now.duration_since(since.0) >= STARTING)
+    })
+}
+
+/// Tells each probe its peers. Returns whether any had others.
+async fn introduce(api: &Api<Pod>, running: &[&CheckPod]) -> Result<bool, CallError> {
+    let outdated = running.iter().enumerate().filter_map(|(index, pod)| {
+        let addresses = peers(index, running.len()).filter_map(|peer| running[peer].running());
+        let wanted = Vec::from_iter(addresses.map(|[_, own]| own.to_string())).join(" ");
+        (pod.peers != wanted).then(|| annotate(api, pod, ANNOTATION_PEERS, wanted))
+    });
+    let patches = Vec::from_iter(outdated.take(AT_ONCE));
+    Ok(!try_join_all(patches).await?.is_empty())
+}
+
+/// Deletes the short-lived pods that have ended, and makes those that are due. Returns whether one is starting.
+async fn start(
+    api: &Api<Pod>,
+    running: &[&CheckPod],
+    starts: &[CheckPod],
+    may_start: bool,
+    now: Timestamp,
+) -> Result<bool, CallError> {
+    let params = DeleteParams::background();
+    let ended = starts
+        .iter()
+        .filter(|pod| matches!(pod.state, State::Ended | State::Unfit(_)));
+    let deletions = Vec::from_iter(
+        ended
+            .take(AT_ONCE)
+            .map(|pod| unless_gone(send(api, |to| to.delete(&pod.name, &params)))),
+    );
+    try_join_all(deletions).await?;
+    let is_starting = starts.iter().any(
+        |pod| matches!(pod.state, State::Waiting(since) if now.duration_since(since) < STARTING),
+    );
+    if !may_start || running.is_empty() {
+        return Ok(is_starting);
+    }
+    let client = api.clone().into_client();
+    let waiting = nodes_with_waiting_pods(&client, now).await?;
+    let is_due = |probe: &&&CheckPod| {
+        let period = if waiting.contains(&probe.node) {
+            START_RETRY
+        } else {
+            START_PERIOD
+        };
+        now.duration_since(probe.last_start).abs() >= period
+            && starts.iter().all(|pod| pod.node != probe.node)
+    };
+    let mut creations = Vec::new();
+    for probe in running.iter().filter(is_due).take(AT_ONCE) {
+        let client = &client;
+        creations.push(async move {
+            annotate(api, probe, ANNOTATION_STARTED, rfc3339(now)).await?;
+            let node = super::node(client, &probe.node).await?;
+            // A drain would wait for the pod.
+            if node.is_none_or(|node| {
+                node.spec
+                    .is_some_and(|spec| spec.unschedulable == Some(true))
+            }) {
+                return Ok(());
+            }
+            let pod = start_pod(&probe.image, &probe.node, &probe.name, &probe.uid).to_string();
+            unless_gone(send(api, |to| to.create(&post_params(), pod.into_bytes()))).await
+        });
+    }
+    Ok(!try_join_all(creations).await?.is_empty() || is_starting)
+}
+
+/// A pod of a user may wait for a reason of its own, so it is only a reason to try one of ours.
+async fn nodes_with_waiting_pods(
+    client: &Client,
+    now: Timestamp,
+) -> Result<BTreeSet<String>, CallError> {
+    let pending = ListParams::default().fields("status.phase=Pending,spec.nodeName!=");
+    let node = |pod: Pod| {
+        let since = pod::lacks_sandbox_since(&pod)?;
+        pod.spec?
+            .node_name
+            .filter(|_| now.duration_since(since) >= STARTING / 3)
+    };
+    let (nodes, _) = pages(
+        &Api::all(client.clone()),
+        &pending,
+        8 * AT_ONCE,
+        Bound::KeptBytes,
+        node,
+    )
+    .await?;
+    Ok(nodes.into_iter().collect())
+}
+
+async fn annotate(
+    api: &Api<Pod>,
+    pod: &CheckPod,
+    key: &str,
+    value: String,
+) -> Result<(), CallError> {
+    let patch = Patch::Merge(json!({"metadata": {"annotations": {key: value}}}));
+    unless_gone(send(api, |to| to.patch(&pod.name, &patch_params(), &patch))).await
+}
+
+/// Pods come and go, and the next round sees that.
+async fn unless_gone(call: impl Future<Output = kube::Result<()>>) -> Result<(), CallError> {
+    match within(CALL_DEADLINE, call).await {
+        Err(CallError::Api(error)) if is_outdated(&error) => Ok(()),
+        other => other,
+    }
+}
