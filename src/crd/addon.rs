@@ -108,6 +108,14 @@ pub struct AddonStatus {
     /// Number of objects in that content.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub objects: Option<i32>,
+    /// ID of the etcd cluster that it was applied to. After a restore, it is applied again.
+    #[serde(
+        default,
+        rename = "etcdClusterID",
+        skip_serializing_if = "Option::is_none"
+    )]
+    #[schemars(length(max = 16))]
+    pub etcd_cluster_id: Option<String>,
     /// Why the present content is not applied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 4096))]

@@ -1,7 +1,7 @@
 //! Applies `spec.addons` to the workload cluster, after everything that keeps the cluster alive.
 //!
-//! The status has the hash of what was applied, so an addon that stays as it is costs the workload cluster no request. A reconcile
-//! spends little time here, and the next one goes on where it has ended.
+//! The status has the hash of what was applied, so a user's addon that stays as it is costs the workload cluster no request. The
+//! missing objects of a built-in addon return. A reconcile spends little time here, and the next one goes on where it has ended.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use seedbed_clients::kube_ext::call::with_causes;
-use seedbed_clients::workload::{AddonClient, desired_objects};
+use seedbed_clients::workload::{AddonClient, Presence, desired_objects};
 use seedbed_core::builtin;
+use seedbed_core::conditions::EventReason;
 use seedbed_core::crd::{Addon, AddonPolicy, AddonStatus};
 use seedbed_core::domain::sha256_hex;
 use seedbed_core::resolve::fields::{Content, source_references};
@@ -31,11 +32,18 @@ const FIELD_MANAGER: &str = "seedbed/addons";
 const TIME: Duration = Duration::from_secs(12);
 /// The longest pause before objects that were refused are tried again.
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+/// How often the objects of a built-in addon are looked for, and how often while its pods are not among the cluster's components.
+const PERIOD: Duration = Duration::from_secs(270);
+const RETRY: Duration = Duration::from_secs(25);
 /// Most refused objects that a message names.
 const NAMED: usize = 3;
 
-/// Applies what has changed. Returns the row of each addon.
-pub async fn apply(published: &Published<'_>, live: &Live) -> Vec<AddonStatus> {
+/// Applies what has changed. `etcd_cluster_id` is that of the etcd with the cluster's data. Returns the row of each addon.
+pub async fn apply(
+    published: &Published<'_>,
+    live: &Live,
+    etcd_cluster_id: Option<&str>,
+) -> Vec<AddonStatus> {
     let (object, context) = (published.object, published.context);
     let mut rows = stored_rows(object);
     let client = (!rows.is_empty()).then(|| live.client(published));
@@ -51,8 +59,26 @@ pub async fn apply(published: &Published<'_>, live: &Live) -> Vec<AddonStatus> {
     let addons = object.spec.enabled_addons();
     let all = async {
         for ((addon, row), attempt) in addons.zip(&mut rows).zip(&mut attempts) {
+            // A cluster that manages itself gets this status back with its objects.
+            if let Some(id) = etcd_cluster_id.filter(|_| !live.is_self_hosted)
+                && row
+                    .etcd_cluster_id
+                    .replace(id.to_owned())
+                    .is_some_and(|before| before != id)
+            {
+                row.message = Some(PENDING.to_owned());
+                *attempt = AddonAttempt::default();
+            }
             if let Err(why) = apply_one(published, &mut client, addon, row, attempt).await {
                 row.message = Some(why);
+            } else if row.message.is_none()
+                && let Err(why) = restore(published, live, &mut client, addon, attempt).await
+            {
+                tracing::warn!(
+                    addon = addon.name,
+                    why,
+                    "cannot look after the objects of a built-in addon"
+                );
             }
             context.release_reservation();
         }
@@ -106,6 +132,9 @@ async fn apply_one(
     attempt.not_before = clock.monotonic() + pause.min(LONGEST_PAUSE);
     attempt.failures += 1;
     let objects = objects(published, &content).await?;
+    if addon.builtin.is_some() && row.hash.is_none() && attempt.applied.is_empty() {
+        refuse_foreign(client, &objects).await?;
+    }
     let is_secret = (addon.content_from.iter()).any(|from| from.secret_key_ref.is_some());
     let mut refused = Vec::new();
     for (index, object) in objects.iter().enumerate() {
@@ -134,8 +163,66 @@ async fn apply_one(
     }
     if refused.is_empty() {
         (row.hash, row.objects, row.message) = (Some(hash), Some(count(objects.len())), None);
+        attempt.checked = Some(clock.monotonic());
         // Its pods are about to change.
         published.context.memory.system.forget();
+    }
+    Ok(())
+}
+
+/// Another installation would lose its rights or its settings to ours, and removing the addon would not give them back.
+async fn refuse_foreign(client: &mut AddonClient, objects: &[AddonObject]) -> Result<(), String> {
+    for object in objects {
+        if client.presence(object).await? == Presence::Foreign {
+            return Err(format!(
+                "{object} belongs to another installation, so nothing was applied; uninstall that, or disable this addon"
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Creates the missing objects of a built-in addon that is applied, and leaves edits of the others alone.
+async fn restore(
+    published: &Published<'_>,
+    live: &Live,
+    client: &mut AddonClient,
+    addon: &Addon,
+    attempt: &mut AddonAttempt,
+) -> Result<(), String> {
+    let (context, now) = (published.context, published.context.clock.monotonic());
+    let Some(builtin) = addon
+        .builtin
+        .as_ref()
+        .filter(|_| addon.policy != Some(AddonPolicy::Once))
+    else {
+        return Ok(());
+    };
+    let mut components = live.system.components.iter();
+    let has_pods = components
+        .any(|one| (&*one.namespace, &*one.name) == (builtin::NAMESPACE, builtin.name.as_str()));
+    if attempt
+        .checked
+        .is_some_and(|last| now < last + if has_pods { PERIOD } else { RETRY })
+    {
+        return Ok(());
+    }
+    attempt.checked = Some(now);
+    let (_, content) = hashed(published, addon).await?;
+    for object in objects(published, &content).await? {
+        if client.presence(&object).await? == Presence::Missing {
+            client
+                .begin(&object, AddonPolicy::OnChange, false)
+                .await?
+                .await?;
+            let note = format!(
+                "restored {object}; to do without it, first disable the addon {}",
+                addon.name
+            );
+            let event = EventReason::ObjectsRestored.event(note);
+            context.events.publish(&**published.object, &event).await;
+            context.memory.system.forget();
+        }
     }
     Ok(())
 }

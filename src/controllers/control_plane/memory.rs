@@ -78,6 +78,8 @@ pub struct AddonAttempt {
     pub failures: u32,
     /// On the monotonic clock.
     pub not_before: Duration,
+    /// When the objects of a built-in addon were last seen to exist, on the same clock.
+    pub checked: Option<Duration>,
 }
 
 /// The context of a ControlPlane's reconcile.

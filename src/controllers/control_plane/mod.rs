@@ -182,18 +182,19 @@ async fn look_after(
     let mut live = probe_machines(&published, &prepared.to_release, permit).await?;
     live.is_self_hosted = context.dialer().is_own_cluster(&found.trust.ca_pem);
     let rollout = Box::pin(roll_out(&published, &mut live, permit)).await?;
+    let cluster = match &observed.etcd {
+        Some(etcd) => etcd.status.as_ref().and_then(|it| it.cluster_id.as_deref()),
+        None => Some(""),
+    };
     if object.spec.addons.is_some() {
-        let applied = Box::pin(addons::apply(&published, &live));
+        let id = cluster.filter(|id| !id.is_empty());
+        let applied = Box::pin(addons::apply(&published, &live, id));
         live.addons = permit.while_waiting(applied).await;
         // The cluster was read before, and an addon may just have brought what enforces them.
         live.system.has_unenforced_policies &= live.addons == addon_rows::stored_rows(object);
     }
     let followed = Box::pin(endpoint::follow(&published, &live));
     live.endpoints = permit.while_waiting(followed).await;
-    let cluster = match &observed.etcd {
-        Some(etcd) => etcd.status.as_ref().and_then(|it| it.cluster_id.as_deref()),
-        None => Some(""),
-    };
     let followed = Box::pin(rotation::follow(&published, &live, cluster));
     live.keys = permit.while_waiting(followed).await?;
     let checked = Box::pin(checks::look(&published, &live));

@@ -24,6 +24,17 @@ const WRITE_DEADLINE: Duration = Duration::from_secs(40);
 /// A write that goes on while anybody holds it, whether they wait for it or not. An error is a message for people.
 pub type AddonWrite = Shared<BoxFuture<'static, Result<(), String>>>;
 
+/// Who has made an object of an addon.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Presence {
+    /// It does not exist.
+    Missing,
+    /// This client's field manager has applied it.
+    Ours,
+    /// Another installation has made it.
+    Foreign,
+}
+
 /// Applies objects, and remembers what the cluster has said about their kinds.
 pub struct AddonClient {
     client: Client,
@@ -52,20 +63,12 @@ impl AddonClient {
         policy: AddonPolicy,
         is_secret: bool,
     ) -> Result<AddonWrite, String> {
-        let (resource, scope) = self.kind(object).await?;
-        let (client, mut value) = (self.client.clone(), object.value.clone());
-        let api: Api<DynamicObject> = match scope {
-            Scope::Namespaced => {
-                let namespace = object.namespace.as_deref().unwrap_or("default");
-                Api::namespaced_with(client, namespace, &resource)
-            }
-            Scope::Cluster => {
-                // Charts often write one, and kubectl ignores it.
-                let metadata = value["metadata"].as_object_mut();
-                metadata.map(|metadata| metadata.remove("namespace"));
-                Api::all_with(client, &resource)
-            }
-        };
+        let (api, mut value) = (self.api(object).await?, object.value.clone());
+        if api.namespace().is_none() {
+            // Charts often write one, and kubectl ignores it.
+            let metadata = value["metadata"].as_object_mut();
+            metadata.map(|metadata| metadata.remove("namespace"));
+        }
         let is_secret = is_secret || object.kind == "Secret";
         let told = move |error| told(&error, is_secret);
         if policy == AddonPolicy::Once {
@@ -85,6 +88,34 @@ impl AddonClient {
         let task = AbortOnDropHandle::new(tokio::spawn(write));
         let ended = async move { task.await.map_err(|error| error.to_string())?.map_err(told) };
         Ok(ended.boxed().shared())
+    }
+
+    /// Whether an object exists, and who has made it.
+    ///
+    /// # Errors
+    /// A message for people.
+    pub async fn presence(&mut self, object: &AddonObject) -> Result<Presence, String> {
+        let api = self.api(object).await?;
+        let found = within(CALL_DEADLINE, api.get_metadata_opt(&object.name)).await;
+        let Some(found) = found.map_err(|error| told(&error, false))? else {
+            return Ok(Presence::Missing);
+        };
+        let mut managers = found.metadata.managed_fields.iter().flatten();
+        Ok(
+            match managers.any(|entry| entry.manager.as_deref() == Some(self.field_manager)) {
+                true => Presence::Ours,
+                false => Presence::Foreign,
+            },
+        )
+    }
+
+    async fn api(&mut self, object: &AddonObject) -> Result<Api<DynamicObject>, String> {
+        let (resource, scope) = self.kind(object).await?;
+        let namespace = object.namespace.as_deref().unwrap_or("default");
+        Ok(match scope {
+            Scope::Namespaced => Api::namespaced_with(self.client.clone(), namespace, &resource),
+            Scope::Cluster => Api::all_with(self.client.clone(), &resource),
+        })
     }
 
     async fn kind(&mut self, object: &AddonObject) -> Result<(ApiResource, Scope), String> {

@@ -50,7 +50,7 @@ mod upload_certs;
 mod writes;
 
 #[doc(hidden)]
-pub use addon_client::{AddonClient, AddonWrite};
+pub use addon_client::{AddonClient, AddonWrite, Presence};
 pub use apply::{Applied, ApplyProblem, apply, refused_workload};
 #[doc(hidden)]
 pub use apply::{apply_in_turn, would_write};

@@ -61,7 +61,7 @@ fn unenforced(facts: &Facts<'_>) -> Option<Finding> {
         let is_disabled = spec.addons.iter().flatten().any(|it| it.name == builtin::entry_name(name) && it.disabled == Some(true));
         let advice = match builtin::has(spec, name) {
             false if is_disabled => format!("check that they allow what your pods need. Then remove the entry that disables {} from spec.addons, and apply that", builtin::entry_name(name)),
-            true => format!("DaemonSet {name} is missing. If it was deleted, give its addon another name, and apply that"),
+            true => format!("DaemonSet {name} is missing. Seedbed restores it within a minute, unless its addon has policy Once. Then give the addon another name, and apply that"),
             false => format!("check that they allow what your pods need. Then add {} to spec.addons, and apply that", builtin::entry(name)),
         };
         Finding::new(Cause::PoliciesNotEnforced, "nothing enforces the cluster's NetworkPolicies")
