@@ -2,8 +2,8 @@
 //!
 //! The operator is its only client (`tls`). `report` reads the machine's files. `changes` replaces files that are reloaded, and
 //! `restart` those that static pods or the kubelet read at start. Both write through `disk` and record their progress in
-//! `journal`. `steps` takes a restart from step to step, and `gates` waits until each has taken effect. `pause` has the
-//! steps for an API server whose etcd member is removed. No pod can restart its own kubelet, so another process of this
+//! `journal`. `steps` takes a restart from step to step, and `gates` waits until each has taken effect. `effects` then
+//! judges what the API server still does. `pause` has the steps for an API server whose etcd member is removed. No pod can restart its own kubelet, so another process of this
 //! program does that on the host (`host`). Only that process runs commands, fetches a kubelet (`program`, `image`), ends
 //! static pods (`static_pods`) and notices a kubelet that does not start (`crash_loop`). `update` replaces the agent itself.
 //!
@@ -43,6 +43,7 @@ cfg_select! {
         mod checkpoints;
         mod crash_loop;
         mod disk;
+        mod effects;
         mod gates;
         mod host;
         mod host_files;

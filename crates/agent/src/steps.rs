@@ -10,7 +10,7 @@ use tokio::time::sleep;
 use super::changes::ChangeError;
 use super::journal::{Journal, Restart};
 use super::{
-    Agent, RETRY, Settings, alone, crash_loop, gates, host, last_line, program, reboot, restart,
+    Agent, RETRY, Settings, alone, crash_loop, effects, gates, host, last_line, program, reboot, restart,
     restore, static_pods,
 };
 use crate::machine::host::{REBOOT_STEP, WRITE_HOST_FILES};
@@ -25,6 +25,7 @@ impl Agent {
     /// Carries out what is left of a change. In the pod, that restarts static pods; on the host (`on_host`), the kubelet.
     pub(super) async fn restart(self: &Arc<Self>, on_host: bool) {
         let mut may_be_held = !on_host && self.lacks_api_server().await;
+        effects::note_baseline(&self.settings, on_host).await;
         loop {
             let next = move |settings: &Settings| restart::next(settings, on_host);
             let seen = match Arc::clone(self).work(next).await {
@@ -145,7 +146,11 @@ async fn wait<K: Future<Output = ()>>(
         seen = give_way(settings, goes_back), if matches!(step, RestartStep::Restart(_)) => seen,
     };
     let Err(why) = seen else {
-        return Ok(());
+        let judged = restart.filter(|_| step == RestartStep::Restart(MachinePod::ApiServer) && !goes_back);
+        return match judged {
+            Some(restart) => Box::pin(effects::check(settings, &restart.name)).await,
+            None => Ok(()),
+        };
     };
     let settings = settings.clone();
     let quoted = spawn_blocking(move || match step {
