@@ -442,6 +442,13 @@ impl EtcdApi for Clients {
         })
     }
 
+    fn hash<'a>(&'a self, member: &'a MemberEndpoint, _: i64) -> Asked<'a, (u32, i64)> {
+        self.call(member, |world, reached| {
+            let is_corrupt = world.etcds[&reached.founding].corrupt == Some(reached.member.id);
+            Ok((is_corrupt.into(), 0))
+        })
+    }
+
     fn compact<'a>(&'a self, member: &'a MemberEndpoint, _: i64) -> Asked<'a, ()> {
         self.call(member, |_, _| Ok(()))
     }

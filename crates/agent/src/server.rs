@@ -30,7 +30,7 @@ use crate::machine::host::{HostChange, HostReport};
 use crate::machine::member::ROUTE as MEMBER;
 use crate::machine::node::ROUTE as NODE;
 use crate::machine::restore::ROUTE as RESTORE;
-use crate::machine::{AGENT_FOLDER, AGENT_STATE_FOLDER, Change, MIN_FREE_SPACE, MachineReport};
+use crate::machine::{AGENT_FOLDER, AGENT_STATE_FOLDER, Change, MIN_FREE_SPACE, MachinePod, MachineReport};
 use crate::report::TooManyFiles;
 use crate::{
     changes, disk, gates, host, listen, member, node, pause, reach, reboot, rejoin, report,
@@ -402,7 +402,11 @@ async fn post_node(State(agent): State<Arc<Agent>>, body: Bytes) -> Response {
 }
 
 async fn get_member(State(agent): State<Arc<Agent>>) -> Result<String, (StatusCode, String)> {
-    as_json(agent.work(member::report).await)
+    let is_up = match restart::probe(MachinePod::Etcd, &agent.settings) {
+        Some(probe) => gates::answers(&probe).await,
+        None => false,
+    };
+    as_json(agent.work(move |settings| member::report(settings, is_up)).await)
 }
 
 async fn get_restore(State(agent): State<Arc<Agent>>) -> Result<String, (StatusCode, String)> {

@@ -158,7 +158,7 @@ impl Observed {
                 futures::join!(
                     probe::views(&etcd, &expected),
                     probe::machines(&besides, alone, probe::SILENT_TIMEOUT, dialer),
-                    Box::pin(faults::ask(&self.cluster, context))
+                    Box::pin(faults::ask(&self.cluster, &*etcd, context))
                 )
             })
             .await;

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use jiff::Timestamp;
 use seedbed::machine::host::{HostChange, HostReport, Reach};
-use seedbed::machine::member::MemberReport;
+use seedbed::machine::member::{MemberReport, settings};
 use seedbed::machine::notes::{Confirmation, is_optional_key, note_path};
 use seedbed::machine::virtual_ip::{FORWARDER, NODE_LOCAL};
 use seedbed::machine::{Change, ETCD_GUARD, ReportedFile, keys};
@@ -173,6 +173,8 @@ pub fn member(machine: &Machine) -> Response {
     let report = MemberReport {
         member: machine.data_of.clone().unwrap_or_default(),
         fault: machine.etcd_fault,
+        settings: (machine.disk.text("/etc/kubernetes/manifests/etcd.yaml"))
+            .and_then(|manifest| settings(manifest.as_bytes())),
     };
     respond(200, serde_json::to_string(&report).unwrap())
 }

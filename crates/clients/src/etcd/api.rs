@@ -96,6 +96,12 @@ pub trait EtcdApi: Send + Sync {
         unsupported(member)
     }
 
+    /// A hash of this member's keys up to `revision`, and the revision at which it has compacted them.
+    #[doc(hidden)]
+    fn hash<'a>(&'a self, member: &'a MemberEndpoint, _revision: i64) -> Asked<'a, (u32, i64)> {
+        unsupported(member)
+    }
+
     /// Has all members forget the history before `revision`, and waits until this one has.
     fn compact<'a>(&'a self, member: &'a MemberEndpoint, _revision: i64) -> Asked<'a, ()> {
         unsupported(member)

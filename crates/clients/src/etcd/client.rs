@@ -416,6 +416,10 @@ impl EtcdApi for EtcdClients {
         Box::pin(self.within(member, CALL_TIMEOUT, self.ask_space(member)))
     }
 
+    fn hash<'a>(&'a self, member: &'a MemberEndpoint, revision: i64) -> Asked<'a, (u32, i64)> {
+        Box::pin(self.ask_hash(member, revision))
+    }
+
     fn compact<'a>(&'a self, member: &'a MemberEndpoint, revision: i64) -> Asked<'a, ()> {
         Box::pin(self.rewrite(member, async move |client| {
             maintenance::compact(client, revision).await

@@ -2,37 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::MIN_FREE_SPACE;
+use super::running::spec;
+use crate::domain::sha256_hex;
 
 /// Answers a GET with a [`MemberReport`].
 pub const ROUTE: &str = "/v1/member";
 
-/// What etcd and bbolt say as they give up on a database, a write-ahead log or a snapshot.
-const DAMAGE: [&str; 17] = [
-    "invalid database",
-    "checksum error",
-    "file size too small",
-    "invalid freelist page",
-    "invalid page type",
-    "unexpected type/flags",
-    "Page expected to be",
-    "failed to get all reachable pages",
-    "already freed",
-    "failed to find database snapshot file",
-    "crc mismatch",
-    "wal: file not found",
-    "wal: max entry size limit exceeded",
-    "wal: slice bounds out of range",
-    "wal: snapshot not found",
-    "failed to read WAL, cannot be repaired",
-    "Was the raft log corrupted",
-];
-/// With these errors, a new member would fail too.
-const NOT_THE_DATA: [&str; 3] = [
-    "read-only file system",
-    "permission denied",
-    "input/output error",
-];
+/// Flags whose values differ from one member to the next, by the ends or the beginnings of their names.
+const OWN_FLAGS: [&str; 3] = ["-urls", "--initial-cluster", "--name"];
 
 /// Fields of later releases are ignored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
@@ -41,10 +18,32 @@ pub struct MemberReport {
     pub member: String,
     /// `None`: the member runs, or fails for another reason.
     pub fault: Option<MemberFault>,
+    /// The [`settings`] in its manifest. `None`: the agent is of an earlier release, or there is no manifest.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub settings: Option<String>,
+}
+
+/// A hash of the image, flags and variables of a member. It is the same for all members that are configured alike.
+pub fn settings(manifest: &[u8]) -> Option<String> {
+    let container = spec(manifest)?.containers.into_iter().next()?;
+    let is_shared = |word: &&String| {
+        let name = word.split('=').next().unwrap_or_default();
+        !OWN_FLAGS
+            .iter()
+            .any(|own| name.starts_with(own) || name.ends_with(own))
+    };
+    let words = container.command.iter().chain(&container.args).flatten();
+    let shared = (
+        &container.image,
+        Vec::from_iter(words.filter(is_shared)),
+        &container.env,
+    );
+    Some(sha256_hex(serde_json::to_vec(&shared).ok()?))
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub enum MemberFault {
+    /// It keeps exiting, although its files are as rendered and its disk has room.
     Damaged,
     /// The member has replaced a damaged one a short time ago, so the disk is suspect.
     DamagedAgain,
@@ -52,16 +51,6 @@ pub enum MemberFault {
 }
 
 impl MemberFault {
-    /// Judges the `last_words` of a member that has ended, and the free space on its disk.
-    pub fn of(last_words: &str, free_bytes: u64) -> Option<Self> {
-        let says = |texts: &[&str]| texts.iter().any(|text| last_words.contains(text));
-        if free_bytes < MIN_FREE_SPACE || says(&["no space left on device", "disk quota exceeded"])
-        {
-            return Some(Self::DiskFull);
-        }
-        (says(&DAMAGE) && !says(&NOT_THE_DATA)).then_some(Self::Damaged)
-    }
-
     /// Why the member does not start and what follows, for people.
     pub fn message(self) -> &'static str {
         match self {
@@ -87,41 +76,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_damage_on_a_usable_disk_counts_as_damage() {
-        use MemberFault::{Damaged, DiskFull};
-        let open = |error: &str| {
-            format!(r#"{{"level":"panic","msg":"failed to open database","error":"{error}"}}"#)
-        };
-        for (last_words, free_bytes, fault) in [
-            (open("invalid database"), 1 << 30, Some(Damaged)),
-            (open("invalid database"), 1 << 20, Some(DiskFull)),
-            (
-                open("write db: no space left on device"),
-                1 << 30,
-                Some(DiskFull),
-            ),
-            (open("open db: permission denied"), 1 << 30, None),
-            (
-                "failed to read WAL, cannot be repaired: input/output error".to_owned(),
-                1 << 30,
-                None,
-            ),
-            (
-                "flag provided but not defined: -quota".to_owned(),
-                1 << 30,
-                None,
-            ),
-            (
-                "discovery failed: bind: address already in use".to_owned(),
-                1 << 30,
-                None,
-            ),
-        ] {
-            assert_eq!(
-                MemberFault::of(&last_words, free_bytes),
-                fault,
-                "{last_words}"
+    fn members_have_the_same_settings_whatever_their_names_and_addresses() {
+        let of = |flags: &str| {
+            let manifest = format!(
+                "spec: {{containers: [{{name: etcd, image: 'etcd:3', command: [etcd, {flags}]}}]}}"
             );
-        }
+            settings(manifest.as_bytes()).unwrap()
+        };
+        let first = of(
+            "--name=cp-1, --listen-peer-urls=a, --initial-cluster-state=new, --snapshot-count=1",
+        );
+        assert_eq!(
+            first,
+            of("--name=cp-2_4, --listen-peer-urls=b, --snapshot-count=1")
+        );
+        assert_ne!(
+            first,
+            of("--name=cp-1, --listen-peer-urls=a, --snapshot-count=x")
+        );
     }
 }

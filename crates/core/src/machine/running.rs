@@ -173,11 +173,11 @@ pub fn says_the_same(old: &[u8], new: &[u8]) -> bool {
     old.is_some() && old == parsed(new)
 }
 
-fn spec(manifest: &[u8]) -> Option<PodSpec> {
+pub(super) fn spec(manifest: &[u8]) -> Option<PodSpec> {
     json_text::from_value::<Pod>(&parsed(manifest)?).ok()?.spec
 }
 
-fn parsed(text: &[u8]) -> Option<Value> {
+pub(super) fn parsed(text: &[u8]) -> Option<Value> {
     let text = std::str::from_utf8(text).ok()?;
     serde_saphyr::from_str_with_options(text, yaml::bounded()).ok()
 }

@@ -206,6 +206,7 @@ fn of_static_pods(shell: &Shell<'_>, machine: &Machine<'_>, cause: Cause) -> Opt
                 ssh("sudo systemctl restart kubelet"),
             ),
         Cause::MemberDamaged => new(format!("etcd's data on {name} is damaged"))
+            .because(["etcd keeps exiting there, although its files are as rendered and its disk has room"])
             .because(of_member)
             .advise(
                 "Seedbed replaces the member as etcd.nodeLoss allows. To follow that",

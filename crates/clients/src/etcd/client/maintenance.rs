@@ -12,6 +12,8 @@ use crate::etcd::error::EtcdError;
 
 /// Deadline of a compaction or a defragmentation. 8 GiB take less than a minute on a good disk.
 const REWRITE_TIMEOUT: Duration = Duration::from_secs(480);
+/// Hashing reads the whole database, and has to fit into a reconcile.
+const HASH_TIMEOUT: Duration = Duration::from_secs(20);
 /// etcd's default, which a member may report as 0.
 const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
 
@@ -33,6 +35,17 @@ impl EtcdClients {
             quota_bytes: quota_bytes(status.db_size_quota()),
             revision: status.header().map_or(0, |header| header.revision()),
         })
+    }
+
+    pub(super) async fn ask_hash(
+        &self,
+        member: &MemberEndpoint,
+        revision: i64,
+    ) -> Result<(u32, i64), EtcdError> {
+        let channel = self.connect(member, HASH_TIMEOUT).await?;
+        let hash = client_on(channel, member).await?.hash_kv(revision).await;
+        let hash = hash.map_err(|error| EtcdError::call(&member.client_url, &error))?;
+        Ok((hash.hash(), hash.compact_version()))
     }
 
     pub(super) fn blobs<'a>(
