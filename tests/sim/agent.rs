@@ -172,6 +172,7 @@ pub fn serve(world: &mut World, name: &str, request: &http::Request<Bytes>) -> R
             world.machines.get_mut(name).unwrap().is_registered = false;
             respond(204, "")
         }
+        ("POST", quota::ROUTE) => raise_quota(world, name, request.body()),
         ("GET", "/v1/restore") => restore::report(machine),
         ("POST", "/v1/restore") => restore::take(world, name, request.body()),
         ("PUT", path) if path.starts_with("/v1/restore/") => {
@@ -223,6 +224,18 @@ pub fn serve(world: &mut World, name: &str, request: &http::Request<Bytes>) -> R
         }
         (method, path) => panic!("agents do not simulate {method} {path}"),
     }
+}
+
+fn raise_quota(world: &mut World, name: &str, body: &[u8]) -> Response {
+    let (machine, now) = (&world.machines[name], world.clock.now());
+    let order: QuotaOrder = serde_json::from_slice(body).unwrap();
+    let manifest = machine.disk.read(&MachinePod::Etcd.manifest()).unwrap();
+    let change = order.change(&manifest).unwrap();
+    let agent = machine.agent.as_ref().unwrap();
+    agent.check(&change, &machine.disk, now).unwrap();
+    make(world, name, &change);
+    world.log.say(format!("raises etcd's quota on {name}"));
+    respond(204, "")
 }
 
 fn described(change: &Change, name: &str, machine: &Machine) -> String {

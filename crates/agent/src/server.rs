@@ -29,6 +29,7 @@ use crate::machine::backups::ROUTE as BACKUPS;
 use crate::machine::host::{HostChange, HostReport};
 use crate::machine::member::ROUTE as MEMBER;
 use crate::machine::node::ROUTE as NODE;
+use crate::machine::quota::{QuotaOrder, ROUTE as QUOTA};
 use crate::machine::restore::ROUTE as RESTORE;
 use crate::machine::{AGENT_FOLDER, AGENT_STATE_FOLDER, Change, MIN_FREE_SPACE, MachinePod, MachineReport};
 use crate::report::TooManyFiles;
@@ -254,6 +255,7 @@ pub fn routes(agent: Arc<Agent>) -> Router {
         .route("/v1/rejoin", post(post_rejoin))
         .route(MEMBER, get(get_member))
         .route(NODE, post(post_node))
+        .route(QUOTA, post(post_quota))
         .route(RESTORE, get(get_restore).post(post_restore))
         .route(
             &format!("{RESTORE}/{{restore}}/{{offset}}"),
@@ -399,6 +401,18 @@ async fn post_confirmation(State(agent): State<Arc<Agent>>, body: Bytes) -> Resp
 
 async fn post_node(State(agent): State<Arc<Agent>>, body: Bytes) -> Response {
     take(agent, move |settings, _| node::register(settings, &body)).await
+}
+
+async fn post_quota(State(agent): State<Arc<Agent>>, body: Bytes) -> Response {
+    take(agent, move |settings, now| {
+        let order = serde_json::from_slice::<QuotaOrder>(&body);
+        let order = order.map_err(|error| ChangeError::Unreadable(error.to_string()))?;
+        let manifest = changes::on_disk(&MachinePod::Etcd.manifest());
+        let change = manifest.and_then(|manifest| order.change(&manifest));
+        let change = change.ok_or_else(|| ChangeError::Later("the machine has no manifest of etcd".to_owned()))?;
+        restart::begin(settings, &change, &order.change, now)
+    })
+    .await
 }
 
 async fn get_member(State(agent): State<Arc<Agent>>) -> Result<String, (StatusCode, String)> {

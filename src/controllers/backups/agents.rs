@@ -82,7 +82,10 @@ pub(super) async fn credentials(
     ))
 }
 
-async fn agents(reach: &Reach, cluster: &EtcdCluster) -> Result<Vec<AgentReplica>, Error> {
+pub(super) async fn agents(
+    reach: &Reach,
+    cluster: &EtcdCluster,
+) -> Result<Vec<AgentReplica>, Error> {
     let (agent, ca) = match owner(cluster) {
         Some(name) => {
             let found = get(&api::<ControlPlane>(&reach.client, cluster), name).await;

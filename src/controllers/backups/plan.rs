@@ -150,13 +150,13 @@ pub fn next(
     if why_idle(cluster).is_some() {
         return None;
     }
-    let is_calm = is_calm(cluster, views);
     let upkeep = Chore::Upkeep {
         is_new: history.still_full.is_none(),
     };
-    if is_calm && is_full(views) && now >= history.next_repair {
+    if is_full(views) && now >= history.next_repair {
         return Some(upkeep);
     }
+    let is_calm = is_calm(cluster, views);
     let is_large = views
         .answers()
         .any(|(_, answer)| answer.db_size_bytes.unsigned_abs() >= SMALL_BYTES);

@@ -17,6 +17,7 @@ use seedbed_core::domain::HostPort;
 use seedbed_core::machine::host::{HostChange, HostReport};
 use seedbed_core::machine::member::{self, MemberReport};
 use seedbed_core::machine::notes::Confirmation;
+use seedbed_core::machine::quota::{self, QuotaOrder};
 use seedbed_core::machine::restore::{self, RestoreOrder, RestoreReport};
 use seedbed_core::machine::{Change, MachineReport, node};
 use serde::Serialize;
@@ -26,6 +27,10 @@ pub use self::error::{AgentError, Place, RefusalCause};
 use crate::dialer::{Dialer, Server};
 use crate::kube_ext::call::within;
 use crate::runtime::lease::Fence;
+
+/// How often an agent is asked whether a change has ended, and at which interval: for as long as a rollback may take, too.
+const LOOKS: u32 = 450;
+const PAUSE: Duration = Duration::from_secs(2);
 
 /// What an agent says of its machine.
 pub struct Report {
@@ -143,6 +148,27 @@ impl AgentClient {
     pub async fn register_node(&self, machine: &str) -> Result<(), AgentError> {
         let sent = self.call(Method::POST, node::ROUTE, machine.into());
         sent.await.map(drop)
+    }
+
+    /// Restarts the machine's etcd member with another quota.
+    pub async fn set_quota(&self, order: &QuotaOrder) -> Result<(), AgentError> {
+        self.post(quota::ROUTE, order).await
+    }
+
+    /// Waits until the change with this `name` has ended. An error says why it has failed, for people.
+    pub async fn await_change(&self, name: &str) -> Result<(), String> {
+        for _ in 0..LOOKS {
+            let last = self
+                .report()
+                .await
+                .ok()
+                .and_then(|report| report.machine.restart);
+            if let Some(last) = last.filter(|last| last.name == name && last.step.is_none()) {
+                return last.failed.map_or(Ok(()), Err);
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+        Err("its agent has not finished the change".to_owned())
     }
 
     /// Why the machine's etcd member does not start.

@@ -16,37 +16,9 @@ pub enum Room {
     Later,
 }
 
-/// API servers cannot compact a full database, because they write a key to agree on that. The leader is the last of the `members`.
-/// `defragment` gets the index of one, and returns whether to go on. `is_new`: this is the first attempt.
-pub async fn make_room<F: Future<Output = Result<bool, EtcdError>>>(
-    etcd: &dyn EtcdApi,
-    members: &[MemberEndpoint],
-    is_new: bool,
-    defragment: impl Fn(usize, Space) -> F,
-) -> Result<Room, EtcdError> {
-    let Some(leader) = members.last() else {
-        return Ok(Room::Later);
-    };
-    if spaces(etcd, members).await?.iter().any(is_tight) {
-        let revision = etcd.space(leader).await?.revision;
-        for (index, member) in members.iter().enumerate() {
-            etcd.compact(member, revision).await?;
-            let space = etcd.space(member).await?;
-            // Pages count as used until the next write, so only an attempt shows what a compaction has freed.
-            if (is_new || frees_some(space)) && !defragment(index, space).await? {
-                return Ok(Room::Later);
-            }
-        }
-    }
-    if let Some(tight) = spaces(etcd, members).await?.into_iter().find(is_tight) {
-        return Ok(Room::Lacking(tight));
-    }
-    etcd.disarm_no_space(leader).await?;
-    Ok(Room::Made)
-}
-
-/// The same for a cluster whose own status cannot be written, and so says nothing. Takes those of the `members` that follow a
-/// leader: no write can fail for a defragmentation, because all fail already. `None`: the database is not full.
+/// API servers cannot compact a full database, because they write a key to agree on that. This takes those of the `members` that
+/// follow a leader, whatever else goes on: no write can fail for a defragmentation, because all fail already. `is_new`: this is the
+/// first attempt. `None`: the database is not full.
 pub async fn relieve(
     etcd: &dyn EtcdApi,
     members: &[MemberEndpoint],
@@ -71,18 +43,36 @@ pub async fn relieve(
         return Ok(None);
     }
     voters.sort_by_key(|(_, answer)| answer.leads());
-    let voters: &[_] = &voters
-        .into_iter()
-        .map(|(member, _)| member)
-        .collect::<Vec<_>>();
-    let defragment = |index: usize, _| async move {
-        // Another replica may be at work. A member does not answer during its defragmentation, and is not tight afterwards.
-        if is_tight(&spaces(etcd, voters).await?[index]) {
-            etcd.defragment(&voters[index]).await?;
-        }
-        Ok(true)
+    let voters = Vec::from_iter(voters.into_iter().map(|(member, _)| member));
+    make_room(etcd, &voters, is_new).await.map(Some)
+}
+
+/// The leader is the last of the `members`.
+async fn make_room(
+    etcd: &dyn EtcdApi,
+    members: &[MemberEndpoint],
+    is_new: bool,
+) -> Result<Room, EtcdError> {
+    let Some(leader) = members.last() else {
+        return Ok(Room::Later);
     };
-    make_room(etcd, voters, is_new, defragment).await.map(Some)
+    if spaces(etcd, members).await?.iter().any(is_tight) {
+        let revision = etcd.space(leader).await?.revision;
+        for (index, member) in members.iter().enumerate() {
+            etcd.compact(member, revision).await?;
+            // Another replica may be at work. A member does not answer during its defragmentation, and is not tight afterwards.
+            let space = spaces(etcd, members).await?[index];
+            // Pages count as used until the next write, so only an attempt shows what a compaction has freed.
+            if is_tight(&space) && (is_new || frees_some(space)) {
+                etcd.defragment(member).await?;
+            }
+        }
+    }
+    if let Some(tight) = spaces(etcd, members).await?.into_iter().find(is_tight) {
+        return Ok(Room::Lacking(tight));
+    }
+    etcd.disarm_no_space(leader).await?;
+    Ok(Room::Made)
 }
 
 async fn spaces(etcd: &dyn EtcdApi, members: &[MemberEndpoint]) -> Result<Vec<Space>, EtcdError> {

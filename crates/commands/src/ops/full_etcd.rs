@@ -1,7 +1,9 @@
-//! Makes room in a full etcd. It cannot store the manifest that raises its quota, so that goes to the members over SSH first.
+//! Makes room in a full etcd. It cannot store the manifest that raises its quota, so that goes to the members' agents first.
 
 use std::time::Duration;
 
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt};
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client};
 use seedbed_clients::agent::AgentClient;
@@ -9,6 +11,7 @@ use seedbed_clients::etcd::room::{Room, lacks_room, relieve};
 use seedbed_core::domain::HostPort;
 use seedbed_core::domain::size_in_words;
 use seedbed_core::machine::MachinePod;
+use seedbed_core::machine::quota::{self, QuotaOrder};
 use seedbed_core::pki::inventory::OperatorIdentity;
 use seedbed_core::pki::{Ca, secret_names};
 
@@ -20,15 +23,9 @@ use crate::ops::site::Site;
 use crate::ops::wait::{Wait, Waiter};
 use crate::ops::{Result, backups};
 
-const QUOTA: &str = "quota-backend-bytes";
+/// A manifest comes in one or two.
+const MANIFEST_PIECES: usize = 64;
 const AGENT_CALL: Duration = Duration::from_secs(15);
-
-/// Takes the manifest's path and the quota. The kubelet ignores the hidden file, and restarts etcd for the new manifest.
-const SET_QUOTA: &str = r#"umask 077 && new=${1%/*}/.quota && awk -v flag="--quota-backend-bytes=$2" '
-    /^ *- .?--quota-backend-bytes=/ { sub(/- .*/, "- " flag); done = 1 }
-    /^ *- .?--/ { indent = $0; sub(/- .*/, "", indent); print; next }
-    indent && !done { print indent "- " flag; done = 1 }
-    { print }' "$1" >"$new" && sync "$new" && mv "$new" "$1""#;
 
 /// Does nothing if the cluster takes writes.
 pub(super) async fn make_room(site: &Site, cluster: &Cluster<'_>) -> Result<()> {
@@ -45,12 +42,7 @@ pub(super) async fn make_room(site: &Site, cluster: &Cluster<'_>) -> Result<()> 
         &site.ssh,
         keys.client(OperatorIdentity::EtcdClient, site.context.clock.now())?,
     );
-    let quota = settings.extra_args.iter().rfind(|arg| arg.name == QUOTA);
-    // etcd's default, which is also what 0 means.
-    let quota = quota
-        .and_then(|arg| arg.value.parse().ok())
-        .filter(|bytes| *bytes > 0)
-        .unwrap_or(2_u64 << 30);
+    let quota = quota::wanted(&settings.extra_args);
     let mut members = Vec::new();
     for host in site.servers().iter().filter(|host| !site.is_away(host)) {
         let member = backups::member(&site.ssh, host).await?;
@@ -64,16 +56,6 @@ pub(super) async fn make_room(site: &Site, cluster: &Cluster<'_>) -> Result<()> 
                 &format!("restarting etcd with a quota of {}", size_in_words(quota)),
             );
             set_quota(site, &keys, host, quota).await?;
-            let is_back = async || {
-                let serves = etcd.probe(&member).await.is_ok_and(|it| it.members.is_ok());
-                let is_back = serves && etcd.probed_quota(&member) == Some(quota);
-                is_back
-                    .then_some(())
-                    .ok_or_else(|| Wait::For("etcd to restart".to_owned()))
-            };
-            Waiter::new(&site.context, &host.name, TIMEOUT)
-                .until(is_back)
-                .await?;
         }
         members.push(member);
     }
@@ -106,31 +88,31 @@ async fn keys(site: &Site, client: Client) -> Result<Keys> {
     ))
 }
 
-/// Edits the manifest, and tells the agent that this is no edit to preserve, unless the manifest had one before.
-async fn set_quota(site: &Site, keys: &Keys, host: &Host, quota: u64) -> Result<()> {
-    let (session, path) = (
-        site.ssh.connect(&host.destination).await?,
-        MachinePod::Etcd.manifest(),
-    );
-    let agent = agent(site, keys, host, &session).await?;
-    let before = agent.report().await;
-    session
-        .run(SET_QUOTA, &[&path, &quota.to_string()], &[])
-        .await?;
-    let confirm = async {
-        let is_ours = !before?.machine.edited.contains(&path);
-        agent
-            .confirm_written(&host.name, |file| is_ours && file == path)
-            .await
+/// Sends an ordinary change, and not the order itself: while etcd is full, an agent of an earlier release cannot be replaced.
+async fn set_quota(site: &Site, keys: &Keys, host: &Host, bytes: u64) -> Result<()> {
+    let (name, path) = (&host.name, MachinePod::Etcd.manifest());
+    let session = site.ssh.connect(&host.destination).await?;
+    let order = QuotaOrder {
+        machine: name.clone(),
+        change: format!("quota {}", site.context.clock.now()),
+        bytes,
     };
-    if let Err(error) = confirm.await {
-        site.context.say(
-            &host.name,
-            &format!("warning: its agent may report {path} as edited: {error}"),
-        );
-    }
-    session.run(include_str!("full_etcd.sh"), &[], &[]).await?;
-    Ok(())
+    let manifest: Vec<Bytes> = session
+        .read(&path)
+        .take(MANIFEST_PIECES)
+        .try_collect()
+        .await?;
+    let change = order.change(&manifest.concat());
+    let change =
+        change.ok_or_else(|| format!("{name}: {path} is no manifest of etcd; put it back"))?;
+    let agent = agent(site, keys, host, &session).await?;
+    let raised = async {
+        agent.change(&change).await?;
+        agent.await_change(&order.change).await
+    };
+    Ok(raised
+        .await
+        .map_err(|why| format!("{name}: cannot raise the quota: {why}"))?)
 }
 
 async fn agent(site: &Site, keys: &Keys, host: &Host, session: &Session) -> Result<AgentClient> {

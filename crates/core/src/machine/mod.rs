@@ -39,6 +39,8 @@ mod pod;
 pub mod programs;
 #[doc(hidden)]
 pub mod proxy;
+#[doc(hidden)]
+pub mod quota;
 mod readers;
 mod report;
 #[doc(hidden)]

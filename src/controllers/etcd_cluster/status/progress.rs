@@ -48,7 +48,7 @@ fn write_fault(observed: &Observed) -> Option<(Reason, &'static str)> {
     } else if is_raised(AlarmKind::NoSpace) {
         Some((
             Reason::DatabaseFull,
-            "etcd's database has reached its quota: Seedbed compacts and defragments it while all members are healthy",
+            "etcd's database has reached its quota: Seedbed compacts and defragments it",
         ))
     } else {
         None
