@@ -71,6 +71,14 @@ impl Context {
         }
     }
 
+    /// The same with another way to machines than the network.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_dialer(mut self, dialer: Arc<dyn Dialer>) -> Self {
+        self.workloads.dialer = dialer;
+        self
+    }
+
     /// Opens every connection to a machine. No field of its own, because other programs may write this struct as a literal.
     pub(super) fn dialer(&self) -> &Arc<dyn Dialer> {
         &self.workloads.dialer

@@ -2,6 +2,7 @@
 //! Scenarios replace the network with simulated machines.
 
 mod handshake;
+mod tunnelled;
 mod unverified;
 
 use std::io;
@@ -15,6 +16,8 @@ use seedbed_core::pki::KeyPair;
 use tokio::net::TcpStream;
 use tower::BoxError;
 
+#[doc(hidden)]
+pub use self::tunnelled::{Tunnelled, Tunnels};
 use crate::etcd::{EtcdApi, EtcdClients, EtcdCredentials};
 use crate::kube_ext::kubeconfig;
 use crate::runtime::lease::Fence;
@@ -118,6 +121,6 @@ impl Dialer for Network {
         at: &'a HostPort,
         ca_pem: Option<&'a str>,
     ) -> BoxFuture<'a, Result<Timestamp, BoxError>> {
-        Box::pin(handshake::handshake(at, ca_pem))
+        Box::pin(handshake::handshake(at, &at.host, ca_pem))
     }
 }

@@ -1,6 +1,8 @@
 //! `seedbed operator`: wires everything together, from the start-up check to a graceful stop.
 //!
-//! Commands depend on this crate and not on the controllers, so they can reach only [`run`] and the pure `planners`.
+//! Commands depend on this crate and not on the controllers, so they can reach only [`run`], a [`StandIn`] and the pure `planners`.
+
+mod stand_in;
 
 use std::sync::Arc;
 
@@ -20,6 +22,8 @@ pub use seedbed_controllers::planners;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
+
+pub use self::stand_in::StandIn;
 
 /// Why the operator exited.
 #[derive(Debug, thiserror::Error)]

@@ -42,9 +42,9 @@ impl Stepped {
         leadership.set(Some(Duration::MAX));
         let name = "seedbed";
         let events = Events::new(seed.clone(), name, name, clock.clone(), metrics.clone());
-        let mut context = Context::new(seed, leadership, clock, events, metrics);
+        let mut context =
+            Context::new(seed, leadership, clock, events, metrics).with_dialer(dialer);
         context.load = Arc::new(Load::inline());
-        context.workloads.dialer = dialer;
         let context = Arc::new(context);
         let mut requests = stream::select_all([]);
         Self {

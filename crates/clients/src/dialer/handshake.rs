@@ -16,12 +16,16 @@ use super::unverified;
 
 /// Reads the certificate of a server. Needs no client certificate: in TLS 1.3, the server sends its
 /// own before it checks the client's.
-pub async fn handshake(at: &HostPort, ca_pem: Option<&str>) -> Result<Timestamp, BoxError> {
+pub async fn handshake(
+    at: &HostPort,
+    name: &str,
+    ca_pem: Option<&str>,
+) -> Result<Timestamp, BoxError> {
     let config = match ca_pem {
         Some(ca_pem) => trusting(ca_pem)?,
         None => unverified::config(),
     };
-    let name = ServerName::try_from(at.host.clone())?;
+    let name = ServerName::try_from(name.to_owned())?;
     let connection = TcpStream::connect(at.to_string()).await?;
     let connector = TlsConnector::from(Arc::new(config));
     match connector.connect(name, connection).await {

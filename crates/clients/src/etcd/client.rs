@@ -23,6 +23,7 @@ use super::credentials::{CONNECT_TIMEOUT, EtcdCredentials};
 use super::error::EtcdError;
 use super::snapshot::{Verified, Verifier};
 use super::{access, channel, metrics};
+use crate::dialer::Tunnels;
 use crate::runtime::lease::Fence;
 
 /// Deadline of a TCP connection attempt to a member that did not respond last time. It is tried again and again, and everything
@@ -51,6 +52,7 @@ pub struct EtcdClients {
     silent: Mutex<HashSet<MemberEndpoint>>,
     /// What probes have found, in bytes.
     quotas: Mutex<HashMap<MemberEndpoint, u64>>,
+    tunnels: Tunnels,
 }
 
 impl EtcdClients {
@@ -62,6 +64,22 @@ impl EtcdClients {
             channels: Mutex::default(),
             silent: Mutex::default(),
             quotas: Mutex::default(),
+            tunnels: Tunnels::default(),
+        }
+    }
+
+    /// A member's certificate is valid for loopback, too.
+    pub(crate) fn through(self, tunnels: Tunnels) -> Self {
+        Self { tunnels, ..self }
+    }
+
+    fn route(&self, member: &MemberEndpoint) -> MemberEndpoint {
+        let tunnel = self
+            .tunnels
+            .get(member.client_url.trim_start_matches("https://"));
+        MemberEndpoint {
+            client_url: tunnel
+                .map_or_else(|| member.client_url.clone(), |at| format!("https://{at}")),
         }
     }
 
@@ -87,7 +105,7 @@ impl EtcdClients {
         deadline: Duration,
     ) -> Result<Channel, EtcdError> {
         self.check_reachable(member).await?;
-        channel::open(&member.client_url, &self.credentials, deadline)
+        channel::open(&self.route(member).client_url, &self.credentials, deadline)
             .map_err(|error| EtcdError::call(&member.client_url, &error.into()))
     }
 
@@ -99,7 +117,7 @@ impl EtcdClients {
         } else {
             CONNECT_TIMEOUT
         };
-        let answer = answers(member, limit).await;
+        let answer = answers(&self.route(member), limit).await;
         if matches!(answer, Err(EtcdError::Silent { .. })) {
             silent().insert(member.clone());
         } else {
@@ -349,7 +367,9 @@ impl EtcdApi for EtcdClients {
     }
 
     fn active_peers<'a>(&'a self, member: &'a MemberEndpoint) -> Asked<'a, BTreeSet<MemberId>> {
-        Box::pin(metrics::active_peers(&member.client_url, &self.credentials))
+        Box::pin(async {
+            metrics::active_peers(&self.route(member).client_url, &self.credentials).await
+        })
     }
 
     fn add_learner<'a>(&'a self, through: &'a MemberEndpoint, peer_url: &'a str) -> Asked<'a, ()> {

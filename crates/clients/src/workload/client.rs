@@ -100,6 +100,25 @@ pub fn connect_to(
     may_write: Fence,
     namespace: &str,
 ) -> Result<Client, ClientError> {
+    let config = config(server, name, ca_certificate_pem, identity)?;
+    let builder = ClientBuilder::try_from(config).map_err(|source| ClientError::Tls {
+        server: server.to_string(),
+        source: Box::new(source),
+    })?;
+    Ok(builder
+        .with_layer(&AnswerLimitLayer::new(namespace))
+        .with_layer(&FenceLayer(Some(may_write)))
+        .build())
+}
+
+/// The settings of such a client.
+#[doc(hidden)]
+pub fn config(
+    server: &HostPort,
+    name: Option<&str>,
+    ca_certificate_pem: &str,
+    identity: &KeyPair,
+) -> Result<Config, ClientError> {
     let url = format!("https://{server}")
         .parse()
         .map_err(|_| ClientError::Address(server.to_string()))?;
@@ -119,14 +138,7 @@ pub fn connect_to(
         )),
         ..AuthInfo::default()
     };
-    let builder = ClientBuilder::try_from(config).map_err(|source| ClientError::Tls {
-        server: server.to_string(),
-        source: Box::new(source),
-    })?;
-    Ok(builder
-        .with_layer(&AnswerLimitLayer::new(namespace))
-        .with_layer(&FenceLayer(Some(may_write)))
-        .build())
+    Ok(config)
 }
 
 /// Asks one API server whether it is ready (`/readyz`).

@@ -9,12 +9,15 @@ use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use kube::{Client, Config};
 use seedbed_clients::dialer::Dialer;
 use seedbed_clients::runtime::clock::Clock;
 use seedbed_core::bounds::Bound;
 use seedbed_core::domain::untrusted;
+pub use seedbed_operator::{OperatorError, StandIn};
 use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
 
 pub use self::reporter::Reporter;
 pub(crate) use self::reporter::{Progress, QUIET};
@@ -29,6 +32,15 @@ pub trait Connector: Send + Sync {
 
     /// The way to ports on machines, and to the local ends of tunnels.
     fn dialer(&self) -> &dyn Dialer;
+
+    /// Runs the operator's controllers in this process.
+    fn stand_in(
+        &self,
+        stand_in: StandIn,
+        stop: CancellationToken,
+    ) -> BoxFuture<'_, Result<(), OperatorError>> {
+        Box::pin(stand_in.run(stop))
+    }
 }
 
 #[derive(Clone)]

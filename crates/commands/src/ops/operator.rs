@@ -3,16 +3,19 @@
 //! `operator.yaml` is what Helm renders from `values.yaml`. A test writes it, and fails if it is out of date.
 
 use std::error::Error;
+use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::{Deployment, ReplicaSet};
 use k8s_openapi::api::core::v1::{Namespace, Node, Pod, Secret};
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
+use seedbed_clients::kube_ext::call::reason;
+use seedbed_clients::own_image;
 use seedbed_clients::runtime::own_cluster::OwnCluster;
 use seedbed_clients::workload::restarts::has_no_old_pods;
 use seedbed_core::crd::{self, all_crds};
-use seedbed_core::domain::{ControlPlane, HostPort, elements};
+use seedbed_core::domain::{ControlPlane, HostPort, elements, show};
 use seedbed_core::machine::proxy;
 use seedbed_core::objects::names;
 use seedbed_core::resolve::control_plane::endpoint::{Endpoints, for_nodes};
@@ -24,9 +27,12 @@ use crate::deliver::Program;
 use crate::ops::cluster::Cluster;
 use crate::ops::files::FileError;
 use crate::ops::state::State;
-use crate::ops::wait::Wait;
+use crate::ops::wait::{Wait, Waiter};
 
 const VERSION: &str = "app.kubernetes.io/version";
+
+/// How long its pods take to start in a sound cluster.
+const START: Duration = Duration::from_mins(2);
 
 /// On the namespace: the time of the commit that the operator was built from.
 const COMMITTED: &str = "seedbed.dev/committed";
@@ -259,22 +265,83 @@ impl<'a> Operator<'a> {
     /// The same, and waits until only this build runs.
     pub(crate) async fn install(&self, cluster: &Cluster<'_>) -> Result<(), Box<dyn Error>> {
         self.apply(cluster).await?;
-        let runs = async |client: Client| {
-            let api = Api::<Deployment>::namespaced(client, NAMESPACE);
-            let found = api.get(RELEASE).await?;
-            let is_new = has_no_old_pods(&found);
-            let status = found.status.unwrap_or_default();
-            let waiting = || {
-                Wait::For(format!(
-                    "the operator to start; see kubectl -n {NAMESPACE} describe pods"
-                ))
-            };
-            (is_new && status.available_replicas > Some(0))
-                .then_some(())
-                .ok_or_else(waiting)
-        };
         Ok(cluster.wait(RELEASE, runs).await?)
     }
+
+    /// The same for a cluster in which the operator may be unable to start until the manifest is rolled out. Returns whether it runs.
+    pub(crate) async fn try_install(&self, cluster: &Cluster<'_>) -> Result<bool, Box<dyn Error>> {
+        self.apply(cluster).await?;
+        let attempt = async || runs(cluster.ready().await?).await;
+        let waiter = Waiter::new(&cluster.ssh.context, RELEASE, START);
+        Ok(waiter.until(attempt).await.is_ok())
+    }
+}
+
+async fn runs(client: Client) -> Result<(), Wait> {
+    let api = Api::<Deployment>::namespaced(client, NAMESPACE);
+    let found = api.get(RELEASE).await?;
+    let is_new = has_no_old_pods(&found);
+    let status = found.status.unwrap_or_default();
+    let waiting = || {
+        Wait::For(format!(
+            "the operator to start; see kubectl -n {NAMESPACE} describe pods"
+        ))
+    };
+    (is_new && status.available_replicas > Some(0))
+        .then_some(())
+        .ok_or_else(waiting)
+}
+
+/// Replaces the operator's pods, and waits for new ones. Those that a wrong setting has admitted, or given tokens, keep its effect.
+pub(crate) async fn restart(cluster: &Cluster<'_>) -> Result<(), Box<dyn Error>> {
+    let delete = async |client| {
+        let pods = Api::<Pod>::namespaced(client, NAMESPACE);
+        Ok(pods
+            .delete_collection(&DeleteParams::default(), &own_objects())
+            .await
+            .map(drop)?)
+    };
+    cluster.wait(RELEASE, delete).await?;
+    Ok(cluster.wait(RELEASE, runs).await?)
+}
+
+/// The image that the installed operator gives to agents. An error says why this build must not do that operator's work.
+pub(crate) async fn image_to_stand_in_for(client: Client) -> Result<String, String> {
+    let installed = Api::<Deployment>::namespaced(client, NAMESPACE)
+        .get(RELEASE)
+        .await;
+    let installed =
+        installed.map_err(|error| format!("its Deployment cannot be read: {}", reason(&error)))?;
+    // An earlier release could drop what a later one has stored, and a later one would bring files that those agents do not know.
+    let version = installed.labels().get(VERSION).map_or("", String::as_str);
+    if version != env!("CARGO_PKG_VERSION") {
+        return Err(format!(
+            "only Seedbed {} can stand in for it; run this with that release",
+            show(version)
+        ));
+    }
+    let containers = installed
+        .spec
+        .template
+        .spec
+        .into_iter()
+        .flat_map(|pod| pod.containers);
+    let mut variables = containers.flat_map(|container| container.env.into_iter().flatten());
+    let image = variables
+        .find(|variable| variable.name == own_image::VARIABLE)
+        .and_then(|variable| variable.value);
+    image.ok_or_else(|| {
+        format!(
+            "its Deployment lacks the variable {}; install it again",
+            own_image::VARIABLE
+        )
+    })
+}
+
+fn own_objects() -> ListParams {
+    ListParams::default().labels(&format!(
+        "app.kubernetes.io/instance={RELEASE},app.kubernetes.io/name=seedbed"
+    ))
 }
 
 /// The parts of its Deployment that differ between clusters and builds.
@@ -321,9 +388,7 @@ pub(crate) fn objects(namespace: &str) -> Result<Vec<Value>, Box<dyn Error>> {
 
 /// Deletes the operator's Deployment with all that belongs to it, without waiting for the garbage collector.
 pub(crate) async fn remove(client: Client) -> Result<(), Wait> {
-    let ours = ListParams::default().labels(&format!(
-        "app.kubernetes.io/instance={RELEASE},app.kubernetes.io/name=seedbed"
-    ));
+    let ours = own_objects();
     let now = DeleteParams::background().grace_period(0);
     Api::<Deployment>::namespaced(client.clone(), NAMESPACE)
         .delete_collection(&now, &ours)

@@ -2,7 +2,8 @@
 //!
 //! No temporary cluster is needed. `founding` renders the machines from keys in a folder, as `seedbed render` does, and hands these
 //! to the operator as the copy from which it takes back a running cluster. `preflight` checks machines before that, and
-//! `attempt` lets a founding that has failed start over. `repairs` mends what the operator of a running cluster cannot.
+//! `attempt` lets a founding that has failed start over. `repairs` mends what the operator of a running cluster cannot, and
+//! `stand_in` does its work while it cannot run.
 
 mod addons;
 mod attempt;
@@ -10,7 +11,9 @@ mod founding;
 mod inputs;
 mod preflight;
 mod repairs;
+mod stand_in;
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 
 use futures::future::try_join;
@@ -20,6 +23,7 @@ use seedbed_core::builtin;
 use seedbed_core::crd::{self, BuiltinName, NodePool, RolloutStrategy};
 use seedbed_core::domain::{CaKeyPlacement, ControlPlane};
 use seedbed_core::machine_config::script::Needs;
+use seedbed_core::resolve::control_plane::endpoint::Endpoints;
 use seedbed_core::workload::addon;
 use seedbed_diagnosis::{Shell, is_script, unprotected};
 
@@ -33,7 +37,7 @@ use super::cluster::Cluster;
 use super::identity::Recipient;
 use super::manifest::Manifest;
 use super::objects::{self, Objects};
-use super::operator::{Installed, Operator, RELEASE};
+use super::operator::{self, Installed, Operator, RELEASE};
 use super::review::{Change, Review};
 use super::seed::Run;
 use super::site::Site;
@@ -210,23 +214,52 @@ impl Up<'_> {
             repairs.images(self.program, installed, run).await?;
             repairs.nodes(cluster, stored, run).await
         };
-        let mut steps = vec![
+        let is_late = Cell::new(false);
+        let install = async {
+            // An earlier operator would give clients a new endpoint without a proof.
+            if stored
+                .is_some_and(|it| Endpoints::of(it).wanted != Endpoints::of(site.object()).wanted)
+            {
+                return operator.install(cluster).await;
+            }
+            is_late.set(!operator.try_install(cluster).await?);
+            Ok(())
+        };
+        let steps = vec![
             Step::new("make room in etcd", full_etcd::make_room(site, cluster)),
             Step::new("restore images and Nodes", restore(Run::Real)).preview(restore(Run::Dry)),
             Step::new("bring the image", self.bring_image(installed, stored)),
-            // Before the manifest, because an earlier operator would give clients a new endpoint without a proof.
             Step::new("define the kinds", operator.prepare(cluster, &site.state))
                 .only_if(is_outdated),
-            Step::new("install the operator", operator.install(cluster)).only_if(is_outdated),
+            Step::new("install the operator", install).only_if(is_outdated),
             Step::new("apply the manifest", site.apply(cluster, &site.manifest))
                 .preview(self.describe(cluster, installed)),
         ];
-        steps.extend(self.last_steps(cluster, BTreeSet::new()));
-        steps.push(
+        self.run(steps).await?;
+        Box::pin(self.finish(cluster, access, installed, is_late.get())).await
+    }
+
+    /// Sees the applied manifest through. The operator `is_late` if its new pods have not started.
+    async fn finish(
+        &self,
+        cluster: &Cluster<'_>,
+        access: &Access,
+        installed: Installed,
+        is_late: bool,
+    ) -> Result<()> {
+        let last_steps = self.run(self.last_steps(cluster, BTreeSet::new()));
+        let (done, has_stood_in) = stand_in::beside(self.site, cluster, access, last_steps).await;
+        done?;
+        let hand_back = async {
+            operator::restart(cluster).await?;
+            completion::complete(self.site, cluster, BTreeSet::new(), self.request.options).await
+        };
+        self.run(vec![
+            Step::new("start the operator again", hand_back).only_if(has_stood_in || is_late),
             Step::new("move the operator", self.move_operator(cluster))
                 .only_if(installed != Installed::Kept),
-        );
-        self.run(steps).await
+        ])
+        .await
     }
 
     /// Shows what the manifest changes, and checks it with its new machines.

@@ -251,7 +251,7 @@ pub(super) fn of_operator(
             let finding =
                 finding.because(own.map(|(pod, _)| format!("pod {} {}", pod.name, pod.message)));
             Some(match shell.up() {
-                Some(up) => finding.advise("install it again", up),
+                Some(up) => finding.advise("bring it back. If a change has stopped it, first take that out of the manifest", up),
                 None => finding.advise(
                     "start the operator. To see why it has stopped",
                     shell.kubectl(&["-n", namespace, "get", "deployments,pods"]),
