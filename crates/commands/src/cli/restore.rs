@@ -91,7 +91,7 @@ pub(super) async fn restore(context: &Context, args: Restore, out: &mut impl Wri
         };
         let show = |proposal: &Proposal| print(out, &proposed(site.name(), proposal));
         let done = Box::pin(rescue::restore(&site, &request, show)).await?;
-        return print(out, &rescued(&site, done.as_ref()));
+        return print(out, &rescued(&site, &done));
     }
     if args.backup.is_some() != args.identity.is_some() {
         let message = "with a separate seed, --backup and --identity need each other; for a cluster that manages itself, add -f with its manifest\n";
@@ -147,8 +147,8 @@ fn proposed(cluster: &str, proposal: &Proposal) -> String {
     text
 }
 
-/// What to say at the end of a rescue. `None`: new certificates were enough.
-fn rescued(site: &Site, done: Option<&Proposal>) -> String {
+/// What to say at the end of a rescue.
+fn rescued(site: &Site, done: &rescue::Restored) -> String {
     let kubeconfig = site.state.file("kubeconfig");
     let kubeconfig = std::path::absolute(&kubeconfig).unwrap_or(kubeconfig);
     let mut text = format!(
@@ -156,9 +156,17 @@ fn rescued(site: &Site, done: Option<&Proposal>) -> String {
         site.name(),
         argument(&kubeconfig),
     );
+    let shell = Shell::without_api(&site.flags);
+    let up = shell.up().unwrap_or_default();
+    if !done.not_back.is_empty() {
+        text += &format!(
+            "\nNot back yet: {}. To repair that:\n\n  {up}\n",
+            done.not_back.join(", ")
+        );
+    }
     let Some(Proposal {
         plan, revives_keys, ..
-    }) = done
+    }) = &done.proposal
     else {
         return text;
     };
@@ -173,8 +181,6 @@ fn rescued(site: &Site, done: Option<&Proposal>) -> String {
             .collect::<Vec<_>>()
             .join(", ")
     });
-    let shell = Shell::without_api(&site.flags);
-    let up = shell.up().unwrap_or_default();
     let to_do = [
         revives_keys.then(|| format!("Revoked keys work again. Reset the workers that have newer ones, and run {}", shell.rotate())),
         (!off.is_empty()).then(|| format!("Turn on {off} one at a time, and they join by themselves. Or replace them in the manifest, and run {up}")),

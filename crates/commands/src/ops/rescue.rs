@@ -65,12 +65,19 @@ struct Rescue<'a> {
     source: OnceCell<Source>,
 }
 
-/// Returns what was carried out. `None`: new certificates were enough. `show` gets that before the user is asked.
+pub(crate) struct Restored {
+    /// `None`: new certificates were enough.
+    pub proposal: Option<Proposal>,
+    /// Machines that run, and do not serve yet.
+    pub not_back: Vec<String>,
+}
+
+/// `show` gets the proposal before the user is asked.
 pub(crate) async fn restore(
     site: &Site,
     request: &Request<'_>,
     show: impl FnOnce(&Proposal) -> Result<()>,
-) -> Result<Option<Proposal>> {
+) -> Result<Restored> {
     let context = &site.context;
     let mut rescue = Box::pin(Rescue::begin(site, request)).await?;
     let mut journal = Journal::open(&site.state, site.context.clock.now())?;
@@ -99,8 +106,8 @@ pub(crate) async fn restore(
     }
     let proposal = Box::pin(approval::get(&rescue, &mut journal, resume, show)).await?;
     let has_new_manifest = proposal.as_ref().is_some_and(|it| it.has_new_manifest);
-    Box::pin(carry_out(&rescue, &journal, has_new_manifest)).await?;
-    Ok(proposal)
+    let not_back = Box::pin(carry_out(&rescue, &journal, has_new_manifest)).await?;
+    Ok(Restored { proposal, not_back })
 }
 
 /// Withdraws a restore that has stopped no member. Needs only SSH. Returns whether there was one.
@@ -127,8 +134,12 @@ pub(crate) async fn abort(site: &Site) -> Result<bool> {
     Ok(was_approved)
 }
 
-/// Does what a person has agreed to.
-async fn carry_out(rescue: &Rescue<'_>, journal: &Journal, has_new_manifest: bool) -> Result<()> {
+/// Does what a person has agreed to. Returns the machines that are not back.
+async fn carry_out(
+    rescue: &Rescue<'_>,
+    journal: &Journal,
+    has_new_manifest: bool,
+) -> Result<Vec<String>> {
     let Rescue { site, cluster, .. } = rescue;
     let context = &site.context;
     context
@@ -173,7 +184,9 @@ async fn carry_out(rescue: &Rescue<'_>, journal: &Journal, has_new_manifest: boo
     steps::run(context, Run::Real, steps).await?;
     site.state.add_recipients(context, &[], &site.manifest)?;
     context.step("save the keys", site.save(cluster)).await?;
-    journal.end(site).await
+    let not_back = hand_over.not_back().await?;
+    journal.end(site).await?;
+    Ok(not_back)
 }
 
 /// The rescue that has begun from this state directory, and has not ended.

@@ -1,7 +1,8 @@
 //! Gives a cluster whose API is back to its own operator, which changes nothing until the ledger has the new cluster.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Node, Secret};
@@ -26,7 +27,11 @@ use crate::deliver::{self, Program};
 use crate::ops::keys::is_newer;
 use crate::ops::operator::{self, Installed, Operator, label_founder};
 use crate::ops::wait::{Wait, of_status};
-use crate::ops::{Result, completion};
+use crate::ops::{Result, completion, told};
+
+/// How long a restore waits for the operator or the next server, and for the next Node.
+const SERVER: Duration = Duration::from_mins(4);
+const NODE: Duration = Duration::from_mins(1);
 
 pub(super) struct HandOver<'a> {
     rescue: &'a Rescue<'a>,
@@ -278,7 +283,8 @@ impl<'a> HandOver<'a> {
         Ok(self.rescue.cluster.wait(name, record).await?)
     }
 
-    /// Sets up blank machines as the operator asks for them, until all that answer are back.
+    /// Sets up blank machines as the operator asks for them, while the others come back. The restore is over whatever comes of that:
+    /// what is left is a repair, and `up` makes none while a restore is under way.
     pub(super) async fn complete(&self) -> Result<()> {
         let Rescue {
             site,
@@ -318,25 +324,70 @@ impl<'a> HandOver<'a> {
             .filter(is_done)
             .map(|one| one.host.name.clone())
             .collect();
-        let is_back = async |client| self.is_back(client).await;
-        completion::set_up(site, cluster, done, is_back, request.options).await
+        // What is awaited, and since when.
+        let awaited = RefCell::new((String::new(), Duration::ZERO));
+        let is_over = async |client| {
+            let Some((what, patience)) = self.awaited(client).await? else {
+                return Ok(());
+            };
+            let (now, mut awaited) = (site.context.clock.monotonic(), awaited.borrow_mut());
+            if awaited.0 != what {
+                *awaited = (what.clone(), now);
+            }
+            match now < awaited.1 + patience {
+                true => Err(Wait::For(what.clone()).at(what)),
+                false => Ok(()),
+            }
+        };
+        if let Err(error) = completion::set_up(site, cluster, done, is_over, request.options).await
+        {
+            site.context
+                .advise(site.name(), &format!("warning: {}", told(&*error)));
+        }
+        Ok(())
     }
 
-    async fn is_back(&self, client: Client) -> Result<(), Wait> {
+    /// The machines that answer over SSH, and do not serve. Spares never do.
+    pub(super) async fn not_back(&self) -> Result<Vec<String>> {
+        let (site, survey) = (self.rescue.site, &self.rescue.survey);
+        let look = async |client: Client| {
+            let object = self.api::<ControlPlane>(&client).get(site.name()).await?;
+            let rows = object.status.iter().flat_map(|status| &status.machines);
+            let serving = rows
+                .clone()
+                .filter(|row| row.api_server_ready == Some(true));
+            let is_whole =
+                i32::try_from(serving.count()).is_ok_and(|count| count >= object.spec.replicas);
+            let answering = survey.machines.iter().filter(|one| one.facts().is_some());
+            let due = answering.filter(|one| one.is_worker || !is_whole);
+            self.absent(
+                &client,
+                &object,
+                due.map(|one| one.host.name.clone()).collect(),
+            )
+            .await
+        };
+        Ok(self.rescue.cluster.wait(site.name(), look).await?)
+    }
+
+    /// What has yet to come back, and how long that may take.
+    async fn awaited(&self, client: Client) -> Result<Option<(String, Duration)>, Wait> {
         let (name, survey) = (self.rescue.site.name(), &self.rescue.survey);
         let is_new = |lease: &Lease| number(lease.resource_version()) > self.since;
         let leases = Api::<Lease>::namespaced(client.clone(), operator::NAMESPACE)
             .list(&ListParams::default())
             .await?;
         let object = self.api::<ControlPlane>(&client).get(name).await?;
-        let is_held = of_status(&object, |status| Some(is_true(&status.conditions, PAUSED)))?;
-        if !leases.iter().any(is_new) || (is_held && object.spec.paused != Some(true)) {
-            return Err(Wait::For("the operator".to_owned()));
+        let is_held = of_status(&object, |status| Some(is_true(&status.conditions, PAUSED))).ok();
+        if !leases.iter().any(is_new)
+            || is_held.is_none_or(|is_held| is_held && object.spec.paused != Some(true))
+        {
+            return Ok(Some(("the operator".to_owned(), SERVER)));
         } else if !self.has_operator.replace(true) {
             self.rescue.site.context.say(name, "its operator is back");
         }
-        if is_held {
-            return Ok(());
+        if is_held == Some(true) {
+            return Ok(None);
         }
         let is_listed = |one: &&Machine| {
             object
@@ -367,14 +418,17 @@ impl<'a> HandOver<'a> {
         let mut back: Vec<String> = voters.filter(is_healthy).collect();
         if back.len() < wanted {
             answering.retain(|name| !back.contains(name));
-            return Err(Wait::For(missing_members(&answering, back.len(), wanted)).at(back.len()));
+            return Ok(Some((
+                missing_members(&answering, back.len(), wanted),
+                SERVER,
+            )));
         }
         // Or `status` would call the cluster degraded just after this command has said that it is back.
         let mut rows = object.status.iter().flat_map(|status| &status.machines);
         if let Some(row) =
             rows.find(|row| back.contains(&row.name) && row.api_server_ready != Some(true))
         {
-            return Err(Wait::For(format!("the API server on {}", row.name)));
+            return Ok(Some((format!("the API server on {}", row.name), SERVER)));
         }
         back.extend(
             survey
@@ -383,29 +437,31 @@ impl<'a> HandOver<'a> {
                 .filter(|one| one.is_worker && one.facts().is_some())
                 .map(|one| one.host.name.clone()),
         );
-        let has_network = seedbed_core::builtin::may_have_network(&object.spec);
-        self.are_back(&client, &back, has_network).await
+        let absent = self.absent(&client, &object, back).await?;
+        Ok(absent
+            .first()
+            .map(|node| (format!("Node {node} to be Ready"), NODE)))
     }
 
-    /// Whether the kubelets of these `nodes` have been heard of since the API came back, and are Ready if they can be.
-    async fn are_back(
+    /// Those of the `nodes` whose kubelets have not been heard of since the API came back, or that could be Ready and are not.
+    async fn absent(
         &self,
         client: &Client,
-        nodes: &[String],
-        has_network: bool,
-    ) -> Result<(), Wait> {
+        object: &ControlPlane,
+        nodes: Vec<String>,
+    ) -> Result<Vec<String>, Wait> {
         let leases = Api::<Lease>::namespaced(client.clone(), "kube-node-lease");
+        let has_network = seedbed_core::builtin::may_have_network(&object.spec);
+        let mut absent = Vec::new();
         for node in nodes {
-            let is_heard = leases
-                .get_opt(node)
-                .await?
-                .is_some_and(|lease| number(lease.resource_version()) > self.since);
-            let found = Api::<Node>::all(client.clone()).get_opt(node).await?;
+            let lease = leases.get_opt(&node).await?;
+            let is_heard = lease.is_some_and(|lease| number(lease.resource_version()) > self.since);
+            let found = Api::<Node>::all(client.clone()).get_opt(&node).await?;
             if !is_heard || (has_network && !found.as_ref().is_some_and(is_node_ready)) {
-                return Err(Wait::For(format!("Node {node} to be Ready")));
+                absent.push(node);
             }
         }
-        Ok(())
+        Ok(absent)
     }
 }
 
