@@ -51,7 +51,7 @@ pub(super) struct Up {
     #[arg(long)]
     check: bool,
 
-    /// Do not ask about removals, downgrades and the other changes that are marked with "!".
+    /// Do not ask about removals, downgrades and the other changes that are marked with "!", or before an only server restarts.
     #[arg(short, long)]
     yes: bool,
 

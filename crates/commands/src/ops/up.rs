@@ -3,7 +3,7 @@
 //! No temporary cluster is needed. `founding` renders the machines from keys in a folder, as `seedbed render` does, and hands these
 //! to the operator as the copy from which it takes back a running cluster. `preflight` checks machines before that, and
 //! `attempt` lets a founding that has failed start over. `repairs` mends what the operator of a running cluster cannot, and
-//! `stand_in` does its work while it cannot run.
+//! `stand_in` does its work while it cannot run. `restart` asks before an only server restarts.
 
 mod addons;
 mod attempt;
@@ -11,6 +11,7 @@ mod founding;
 mod inputs;
 mod preflight;
 mod repairs;
+mod restart;
 mod stand_in;
 
 use std::cell::Cell;
@@ -248,6 +249,8 @@ impl Up<'_> {
         is_late: bool,
     ) -> Result<()> {
         let last_steps = self.run(self.last_steps(cluster, BTreeSet::new()));
+        let last_steps =
+            restart::approving(self.site, cluster, self.request.has_agreed, last_steps);
         let (done, has_stood_in) = stand_in::beside(self.site, cluster, access, last_steps).await;
         done?;
         let hand_back = async {

@@ -65,4 +65,4 @@ pub use window::to_install;
 pub use {reimaged::only_machine, window::obstacle};
 
 #[doc(hidden)]
-pub use questions::{approval, short_hash};
+pub use questions::{ONLY_MACHINE, approval, short_hash};

@@ -10,6 +10,9 @@ use crate::objects::names;
 /// Hexadecimal digits of a plan's hash.
 const HASH_LENGTH: usize = 16;
 
+/// The question that `seedbed up` puts to its user itself.
+pub const ONLY_MACHINE: &str = "the API is away while static pods of the only machine restart";
+
 /// The text's SHA-256, shortened.
 pub fn short_hash(text: &str) -> String {
     let mut hash = sha256_hex(text);
@@ -34,7 +37,7 @@ pub fn questions(facts: &Facts, plan: &RolloutPlan) -> Vec<String> {
     let is_renewal = is_in_place && is_renewal(facts);
     if is_in_place && facts.machines.len() == 1 && !is_renewal && !facts.is_down {
         let text = match facts.kind {
-            Kind::ControlPlane => "the API is away while static pods of the only machine restart",
+            Kind::ControlPlane => ONLY_MACHINE,
             Kind::EtcdCluster => "every API over this etcd is away while its only member restarts",
         };
         questions.push(text.to_owned());
