@@ -90,6 +90,7 @@ fn guard_files(
         &members.data_dir,
         &control_plane.certificates_dir,
         api.as_deref(),
+        control_plane.agent.is_some(),
     )
 }
 

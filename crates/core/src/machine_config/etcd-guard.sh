@@ -78,6 +78,7 @@ if [ "$whose" = "$id" ]; then
     [ "${of:-$id}" = "$id" ] || refuse "is of $of"
     printf '%s\n' "$last" "$segment" | sort -c 2>/dev/null && [ "$count" -ge "$noted" ] ||
         refuse "is older than it was (after a restore on purpose, empty $mark)"
+    # etcd-veto.sh
     go
 fi
 [ "$mode" = stop ] && exit

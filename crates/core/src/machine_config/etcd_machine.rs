@@ -24,6 +24,7 @@ pub fn etcd_machine_contents(
         data_dir,
         certificates_dir,
         None,
+        cluster.agent.is_some(),
     ));
     let private = PRIVATE_DIRECTORIES.into_iter().chain([data_dir.as_str()]);
     let additions = Additions {

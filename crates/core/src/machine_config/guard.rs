@@ -9,6 +9,8 @@ use crate::machine::{ETCD_GUARD, KUBELET_DROP_IN, NodeFile};
 /// Path of the script.
 pub(super) const SCRIPT: &str = ETCD_GUARD;
 const TEXT: &str = include_str!("etcd-guard.sh");
+/// The line of [`TEXT`] in whose place the veto goes.
+const VETO_PLACE: &str = "# etcd-veto.sh";
 
 /// Runs the script at every start and stop of the kubelet. There is no timeout, because the script may have to wait until
 /// other members answer.
@@ -19,13 +21,14 @@ TimeoutStartSec=infinity
 ";
 
 /// The guard's files for the etcd member on `machine`; empty if there is none. `api` is the URL of the API servers that use
-/// this etcd.
+/// this etcd. Only a machine that `has_agent` can be restored, and gets a new script without being reimaged.
 pub(super) fn files(
     founding: &InitialCluster,
     machine: &Machine,
     data_dir: &str,
     certificates_dir: &str,
     api: Option<&str>,
+    has_agent: bool,
 ) -> Vec<NodeFile> {
     let Some(member) = founding.member_of(&machine.name) else {
         return Vec::new();
@@ -48,7 +51,7 @@ pub(super) fn files(
          name={name} id={identity} kind={kind} peer={peer}\n\
          data={data} pki={pki} api={api}\n\
          set -- {others}\n{text}",
-        text = *SHORT_TEXT,
+        text = SHORT_TEXTS[usize::from(has_agent)],
         name = shell_word(&member.name),
         identity = shell_word(&identity),
         peer = shell_word(&member.peer_url),
@@ -67,12 +70,28 @@ pub(super) fn files(
     ]
 }
 
-/// [`TEXT`] without comments and indentation, because user data has little room.
-static SHORT_TEXT: LazyLock<String> = LazyLock::new(|| {
-    let lines = TEXT.lines().map(str::trim_start);
+/// [`TEXT`] without the veto, and with it.
+static SHORT_TEXTS: LazyLock<[String; 2]> =
+    LazyLock::new(|| ["", &VETO].map(|veto| shortened(&TEXT.replacen(VETO_PLACE, veto, 1))));
+static VETO: LazyLock<String> = LazyLock::new(|| shortened(include_str!("etcd-veto.sh")));
+
+/// Without comments and indentation, because user data has little room.
+fn shortened(script: &str) -> String {
+    let lines = script.lines().map(str::trim_start);
     let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
     lines.map(|line| format!("{line}\n")).collect()
-});
+}
+
+/// The same `files` with a shorter guard, for user data that has no room for the veto. The agent brings that after the boot.
+pub(super) fn without_veto(files: &[NodeFile]) -> Vec<NodeFile> {
+    let shorten = |file: &NodeFile| match str::from_utf8(&file.content) {
+        Ok(script) if file.path == SCRIPT => {
+            NodeFile::new(SCRIPT, file.mode, script.replacen(&*VETO, "", 1))
+        }
+        _ => file.clone(),
+    };
+    files.iter().map(shorten).collect()
+}
 
 #[cfg(test)]
 mod tests;

@@ -93,7 +93,7 @@ pub struct Additions<'a> {
 }
 
 /// A machine and how it boots, before both are rendered as user data.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Contents {
     /// Desired state of the machine.
     pub machine: MachineSpec,
@@ -199,13 +199,14 @@ impl Contents {
 
     /// Renders the user data. Fails if it exceeds `size_budget_bytes` as stored.
     pub fn assemble(&self, size_budget_bytes: usize) -> Result<MachineConfig, MachineConfigError> {
-        let optional = boot::optional(self);
-        let has_any = !optional.is_empty();
-        match self.assemble_with(optional, size_budget_bytes) {
-            // A budget that was enough for releases without these steps must not stall a cluster.
-            Err(_) if has_any => self.assemble_with(Vec::new(), size_budget_bytes),
-            assembled => assembled,
-        }
+        self.assemble_with(boot::optional(self), size_budget_bytes)
+            .or_else(|_| {
+                // A budget that was enough for releases without the veto and the optional steps must not stall a cluster.
+                let mut smaller = self.clone();
+                smaller.machine.files = guard::without_veto(&self.machine.files);
+                let assembled = smaller.assemble_with(boot::optional(self), size_budget_bytes);
+                assembled.or_else(|_| smaller.assemble_with(Vec::new(), size_budget_bytes))
+            })
     }
 
     fn assemble_with(

@@ -7,6 +7,7 @@ use crate::domain::Member;
 
 mod disks;
 mod first_boots;
+mod veto;
 
 const SEGMENTS: [&str; 2] = [
     "0000000000000000-0000000000000000.wal",
@@ -84,6 +85,7 @@ fn rendered(kind: &str, data: &Path, others: &[PathBuf]) -> Vec<NodeFile> {
         data.to_str().unwrap(),
         "/pki with 'room'",
         others.first().and_then(|other| other.to_str()),
+        true,
     )
 }
 
@@ -105,7 +107,8 @@ fn run(situation: Situation, curl: bool) -> Ran {
     run_in(tempfile::tempdir().unwrap().path(), situation, curl)
 }
 
-/// Runs the script in `root`, where it may have run before. A `mark` of `None` keeps the note from then.
+/// Runs the script in `root`, where it may have run before. A `mark` of `None` keeps the note from then. A file `db` there
+/// becomes the member's database.
 fn run_in(root: &Path, situation: Situation, curl: bool) -> Ran {
     let at = |name: &str| root.join(name);
     let urls = [at("a b"), at("c*")];
@@ -123,6 +126,10 @@ fn run_in(root: &Path, situation: Situation, curl: bool) -> Ran {
         fs::create_dir_all(data.join("member/wal")).unwrap();
         fs::write(data.join("member/wal").join(segment), "log").unwrap();
         fs::write(data.join("member/wal/0.tmp"), "").unwrap();
+        if let Ok(database) = fs::read(at("db")) {
+            fs::create_dir_all(data.join("member/snap")).unwrap();
+            fs::write(data.join("member/snap/db"), database).unwrap();
+        }
         if let Some(owner) = situation.owner {
             fs::write(data.join("member/seedbed"), format!("{owner}\n")).unwrap();
         }
@@ -140,7 +147,8 @@ fn run_in(root: &Path, situation: Situation, curl: bool) -> Ran {
         fs::write(&mark, format!("{identity} {segment}\n")).unwrap();
     }
     let tools = [
-        "rm", "cat", "ls", "grep", "sort", "tail", "head", "tr", "mkdir", "mv", "date",
+        "rm", "cat", "ls", "grep", "sort", "tail", "head", "tr", "mkdir", "mv", "date", "timeout",
+        "cut", "uniq", "awk",
     ];
     for tool in tools {
         let _ = std::os::unix::fs::symlink(format!("/bin/{tool}"), at("bin").join(tool));
@@ -156,6 +164,7 @@ fn run_in(root: &Path, situation: Situation, curl: bool) -> Ran {
         .arg(at("guard"))
         .arg(situation.mode)
         .env("PATH", at("bin"))
+        .current_dir(root)
         .output()
         .unwrap();
     let kept = at("etc/seedbed/etcd.yaml").exists();
@@ -376,7 +385,8 @@ fn only_a_machine_with_a_member_is_guarded() {
             &machine("cp-9"),
             "/var/lib/etcd",
             "/pki",
-            None
+            None,
+            true
         )
         .is_empty()
     );

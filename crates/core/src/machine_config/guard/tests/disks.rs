@@ -6,7 +6,7 @@ use std::process::Command;
 use super::{End, SEGMENTS, Situation, run_in};
 
 /// A machine whose member has started, with its own disk.
-const RUNNING: Situation = Situation {
+pub(super) const RUNNING: Situation = Situation {
     mode: "start",
     kind: "existing",
     data: Some(SEGMENTS[0]),
