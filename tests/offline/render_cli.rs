@@ -1,6 +1,7 @@
 //! `seedbed render` as a program: it writes the same bytes every time, with the right modes and within the promised size, and
 //! refuses wrong manifests.
 
+mod futile;
 mod later_runs;
 mod refusals;
 mod several;

@@ -142,6 +142,12 @@ async fn prepare(
         Err(problems) => return Ok(Err(Halt::Invalid(problems))),
     };
     resolved.follow(&object, observed.etcd.as_ref());
+    let futile = unchanged
+        .is_none()
+        .then(|| published_spec::newly_futile(observed, &resolved));
+    if let Some(problems) = futile.filter(|problems| !problems.is_empty()) {
+        return Ok(Err(Halt::Invalid(problems)));
+    }
     let published = match unchanged {
         Some(unchanged) => Ok((unchanged, Vec::new())),
         None => publish::publish(&mut resolved, observed, &inputs, context).await,

@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::Secret;
-use seedbed_clients::own_image::HasAgent as _;
+use seedbed_clients::own_image::{self, HasAgent as _};
 use seedbed_core::crd::{ControlPlane, ControlPlaneSpec, ControlPlaneStatus};
-use seedbed_core::domain;
+use seedbed_core::domain::{self, Problem};
 use seedbed_core::objects::names;
-use seedbed_core::resolve::control_plane::{Inputs, ReferencedData, Resolved, resolve};
+use seedbed_core::resolve::control_plane::{
+    Inputs, ReferencedData, Resolved, futile, known_version, resolve,
+};
 
 use super::observe::Observed;
 use super::plan::upgrade::record;
@@ -57,6 +59,20 @@ pub fn previous(observed: &Observed) -> Option<Previous<domain::ControlPlane>> {
 pub fn last_resolved(observed: &Observed) -> Option<(ControlPlane, domain::ControlPlane)> {
     let last = PublishedSpec::of(&*observed.object, &observed.secrets).last()?;
     resolve_snapshot(last, observed)
+}
+
+/// What the observed spec adds of settings that cannot work.
+pub fn newly_futile(observed: &Observed, resolved: &Resolved) -> Vec<Problem> {
+    let object = &*observed.object;
+    let image = own_image::get().filter(|_| object.is_self_hosted());
+    let found = futile::settings(&object.spec, &resolved.control_plane, image.as_deref());
+    // A cluster that was adopted, moved or restored runs already, although this seed has published nothing for it.
+    let runs = known_version(object).is_some();
+    futile::introduces(found.clone(), || match last_resolved(observed) {
+        Some((last, resolved)) => futile::settings(&last.spec, &resolved, image.as_deref()),
+        None if runs => found,
+        None => Vec::new(),
+    })
 }
 
 fn resolve_snapshot(

@@ -29,7 +29,7 @@ fn warnings(mut spec: Value) -> Vec<String> {
 
 /// Checks that there is one warning for each of `wanted`, and no other.
 #[track_caller]
-fn assert_warns(spec: Value, wanted: &[&str]) {
+pub fn assert_warns(spec: Value, wanted: &[&str]) {
     let found = warnings(spec);
     assert_eq!(found.len(), wanted.len(), "{found:#?}");
     for words in wanted {
@@ -93,8 +93,12 @@ fn a_setting_that_no_release_knows_gets_a_warning() {
 #[test]
 fn an_audit_log_in_no_volume_gets_a_warning() {
     let logging = |path: &str| json!({"apiServer": {"extraArgs": [{"name": "audit-log-path", "value": path}]}});
-    assert_warns(logging("/var/log/audit.log"), &["lost with the container"]);
-    assert_warns(logging("-"), &[]);
+    let no_policy = "ControlPlane prod: spec.apiServer.extraArgs: audit-log-path is set, but";
+    assert_warns(
+        logging("/var/log/audit.log"),
+        &["lost with the container", no_policy],
+    );
+    assert_warns(logging("-"), &[no_policy]);
 }
 
 #[test]

@@ -171,6 +171,11 @@ fn warned(manifest: &Manifest, objects: &Objects, rendered: &[Rendered]) -> Stri
         ));
     }
     found.extend(warnings::unexpanded(manifest));
+    found.extend(
+        warnings::futile(manifest, objects, None)
+            .iter()
+            .map(ToString::to_string),
+    );
     found
         .iter()
         .flat_map(|one| ["warning: ", one, "\n"])

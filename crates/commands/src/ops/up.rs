@@ -25,6 +25,7 @@ use seedbed_core::crd::{self, BuiltinName, NodePool, RolloutStrategy};
 use seedbed_core::domain::{CaKeyPlacement, ControlPlane};
 use seedbed_core::machine_config::script::Needs;
 use seedbed_core::resolve::control_plane::endpoint::Endpoints;
+use seedbed_core::resolve::control_plane::futile;
 use seedbed_core::workload::addon;
 use seedbed_diagnosis::{Shell, is_script, unprotected};
 
@@ -45,7 +46,7 @@ use super::site::Site;
 use super::state::KEYS;
 use super::steps::{self, Step};
 use super::{Result, told};
-use super::{completion, full_etcd, rotate};
+use super::{completion, full_etcd, rotate, warnings};
 use crate::deliver::{self, Delivery, Host, Options, Program, Target};
 
 pub(crate) struct Request<'a> {
@@ -108,6 +109,7 @@ pub(crate) async fn up(site: &Site, request: &Request<'_>) -> Result<()> {
 impl Up<'_> {
     async fn found(&self, objects: Objects) -> Result<()> {
         let Self { site, request, .. } = self;
+        self.refuse_futile(None, Installed::Outdated)?;
         let admin = site.state.kubeconfig();
         let preflight = Preflight::new(
             site,
@@ -274,10 +276,12 @@ impl Up<'_> {
         installed: Installed,
     ) -> Result<Review> {
         let (site, run) = (self.site, self.request.run);
-        let review = site.review(&match stored {
+        let change = match stored {
             Some(_) => site.change(cluster, &site.manifest).await?,
             None => Change::offline(Manifest::default(), &site.manifest),
-        });
+        };
+        self.refuse_futile(Some(&change.old), installed)?;
+        let review = site.review(&change);
         let check = async || {
             (self.request.show)(&match (run, review.is_empty()) {
                 (Run::Dry, true) => "The manifest changes nothing in the cluster.\n".to_owned(),
@@ -300,6 +304,30 @@ impl Up<'_> {
         ])
         .await?;
         Ok(review)
+    }
+
+    /// Refuses settings that cannot work, and only warns of those that the `old` objects have, too.
+    fn refuse_futile(&self, old: Option<&Manifest>, installed: Installed) -> Result<()> {
+        // The image of another installation is its operator's to judge.
+        let image = (installed != Installed::Kept).then_some(&*self.program.image);
+        let find = |manifest: &Manifest| {
+            let mut manifest = manifest.clone();
+            manifest.give_agents(&self.program.image);
+            let objects = objects::resolve(&manifest);
+            objects
+                .map(|objects| warnings::futile(&manifest, &objects, image))
+                .unwrap_or_default()
+        };
+        let found = find(&self.site.manifest);
+        if let Some(problem) =
+            futile::introduces(found.clone(), || old.map(find).unwrap_or_default()).first()
+        {
+            return Err(format!("nothing was changed: {problem}").into());
+        }
+        for problem in found {
+            self.site.context.say("warning", &problem.to_string());
+        }
+        Ok(())
     }
 
     /// Asks if the review has marks, and then notes who may open the keys.

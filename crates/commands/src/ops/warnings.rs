@@ -7,9 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use seedbed_core::crd::HostPathMount;
-use seedbed_core::domain::{ControlPlane, EtcdCredentials, Kubelet, Workers, show};
+use seedbed_core::domain::{ControlPlane, EtcdCredentials, Kubelet, Problem, Workers, show};
 use seedbed_core::machine::MachineSpec;
 use seedbed_core::manifests::read_by;
+use seedbed_core::resolve::control_plane::futile;
 use seedbed_core::versions::{newer_patch_note, unlisted_fields};
 use seedbed_core::workload::addon::AddonObject;
 use serde_json::Value;
@@ -53,6 +54,23 @@ pub(crate) fn of_objects(objects: &Objects, rendered: &[Rendered]) -> Vec<String
         }
     }
     lines
+}
+
+/// The settings of the control planes that cannot work. `operator_image` is that of an operator that runs in them.
+pub(crate) fn futile(
+    manifest: &Manifest,
+    objects: &Objects,
+    operator_image: Option<&str>,
+) -> Vec<Problem> {
+    let both = manifest.control_planes.iter().zip(&objects.control_planes);
+    both.flat_map(|(object, resolved)| {
+        let problems = futile::settings(&object.spec, resolved, operator_image).into_iter();
+        problems.map(|problem| Problem {
+            path: format!("ControlPlane {}: {}", resolved.name, problem.path),
+            ..problem
+        })
+    })
+    .collect()
 }
 
 /// A line for each template in the specs.

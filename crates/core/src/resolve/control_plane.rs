@@ -11,6 +11,8 @@ mod etcd;
 mod feature_gates;
 #[doc(hidden)]
 pub mod follow;
+#[doc(hidden)]
+pub mod futile;
 mod keys;
 mod machines;
 mod network;
