@@ -125,7 +125,11 @@ fn kubelet_files(
             pause_image: cluster.pause_image.clone(),
             systemd_cgroups: config["cgroupDriver"] == "systemd",
             forward_ipv6: false,
-            kernel_as_kubelet: false,
+            kernel_as_kubelet: kubelet::protects_kernel(
+                &config["protectKernelDefaults"],
+                shared,
+                host,
+            ),
         };
         for (path, text) in os_preparation::files(&prepared) {
             add(path, &text);

@@ -390,7 +390,8 @@ pub(super) fn kubelet_files(
             pause_image: versions::image(control_plane, Component::Pause)?,
             systemd_cgroups: config["cgroupDriver"] == "systemd",
             forward_ipv6: ranges.any(Cidr::is_ipv6),
-            kernel_as_kubelet: control_plane.profile >= Profile::Hardened,
+            kernel_as_kubelet: control_plane.profile >= Profile::Hardened
+                || kubelet::protects_kernel(&config["protectKernelDefaults"], shared, host),
         };
         for (path, text) in os_preparation::files(&prepared) {
             add(path, &text);

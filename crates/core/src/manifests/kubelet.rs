@@ -191,6 +191,18 @@ pub fn signs_itself(control_plane: &ControlPlane, machine: &Machine) -> bool {
     config["serverTLSBootstrap"] != true && own.is_empty() && !has_flag
 }
 
+/// Whether the kubelet insists on kernel settings that it otherwise makes itself, by its `setting` and its arguments. After a
+/// change it runs on with those of its predecessor, and fails only at the next boot.
+pub(super) fn protects_kernel(setting: &Value, shared: &[Arg], host: Host<'_>) -> bool {
+    let flag = shared
+        .iter()
+        .chain(host.extra_args)
+        .rfind(|arg| arg.name == "protect-kernel-defaults");
+    flag.map_or(*setting == true, |flag| {
+        parse_go_bool(&flag.value) == Some(true)
+    })
+}
+
 /// Adds the security settings that depend on the machine. The user's own fields take precedence.
 fn add_security(config: &mut Map<String, Value>, control_plane: &ControlPlane, host: Host<'_>) {
     if control_plane.profile >= Profile::Hardened && control_plane.os_preparation {
