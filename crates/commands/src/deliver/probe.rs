@@ -198,10 +198,9 @@ impl Probe<'_> {
                 .iter()
                 .map(|variable| format!("proxy {variable}\n")),
         );
-        let architecture = if facts.architecture == "aarch64" {
-            "arm64"
-        } else {
-            "amd64"
+        let architecture = match &*facts.architecture {
+            "aarch64" => "arm64",
+            _ => "amd64",
         };
         for download in &needs.downloads {
             let is_there = match &*download.program {
@@ -215,8 +214,10 @@ impl Probe<'_> {
             {
                 let _ = writeln!(
                     tasks,
-                    "download {}",
-                    download.url.replace("{architecture}", architecture)
+                    "download {}{}",
+                    download.url.replace("{architecture}", architecture),
+                    // The machine has yet to get that CA, and nothing of the answer is kept.
+                    if needs.adds_cas { " --insecure" } else { "" }
                 );
             }
         }

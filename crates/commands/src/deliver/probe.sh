@@ -69,7 +69,7 @@ try)
             *) echo "@blocked $one $two" ;;
             esac) & ;;
         udp) bash -c 'for _ in 1 2 3; do echo "$3" >"/dev/udp/$1/$2"; sleep 0.1; done' bash "$one" "$two" "$three" & ;;
-        download) (for variable in $for_downloads; do use "$variable"; done && reach download "$one" -r 0-0 --max-filesize 9999) & ;;
+        download) (for variable in $for_downloads; do use "$variable"; done && reach download "$one" ${two:+"$two"} -r 0-0 --max-filesize 9999) & ;;
         registry)
             own=$(sed -n "s/^ *\[host\.[\"']\([^\"']*\).*/\1/p" "/etc/containerd/certs.d/$one/hosts.toml" | head -n 1)
             (

@@ -9,6 +9,12 @@ use crate::domain::UserFile;
 /// The host file with the [`Programs`]. It only has those whose `version` the spec sets.
 pub const PATH: &str = UserFile::DERIVED[4];
 
+/// Where Debian and Red Hat take further CAs, and the command after which downloads and pulls trust them.
+pub const TRUST_STORES: [(&str, &str); 2] = [
+    ("/usr/local/share/ca-certificates", "update-ca-certificates"),
+    ("/etc/pki/ca-trust/source/anchors", "update-ca-trust"),
+];
+
 pub type Programs = BTreeMap<Program, Release>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]

@@ -9,7 +9,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::Contents;
+use crate::domain::is_below;
 use crate::domain::{KubeVersion, KubeletSource, sha256_hex};
+use crate::machine::programs::TRUST_STORES;
 use crate::machine::{
     AGENT_MANIFEST, CONTAINERD_CONFIG, KUBELET_CONFIG, KUBELET_FLAGS, KUBELET_SOURCE, MachinePod,
     NodeFile, main_image, pod_probe, proxy, virtual_ip,
@@ -55,6 +57,9 @@ pub struct Needs {
     pub mirrors: BTreeMap<String, String>,
     /// Variables for downloads and pulls, as `NAME=value`.
     pub proxy: Vec<String>,
+    /// The script has the machine trust further CAs before it downloads anything.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub adds_cas: bool,
 }
 
 /// A program on a web server.
@@ -188,6 +193,11 @@ impl Needs {
             images: images.chain(sandbox).collect(),
             mirrors: contents.machine.files.iter().filter_map(mirror).collect(),
             proxy: proxy::variables(&text(proxy::PATH)),
+            adds_cas: contents.machine.files.iter().any(|file| {
+                TRUST_STORES
+                    .iter()
+                    .any(|(folder, _)| is_below(&file.path, folder))
+            }),
         }
     }
 

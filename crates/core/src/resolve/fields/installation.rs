@@ -6,8 +6,8 @@ use std::fmt::Write;
 use super::Checker;
 use super::node_kubelet::{OFFICIAL, check_download};
 use crate::crd::{Download, Installation, MachineConfig};
-use crate::domain::{KubeVersion, KubeletSource, UserFile, shell_word, show};
-use crate::machine::programs::{self, Program, Programs, Release, numbers};
+use crate::domain::{KubeVersion, KubeletSource, UserFile, is_below, shell_word, show};
+use crate::machine::programs::{self, Program, Programs, Release, TRUST_STORES, numbers};
 
 const PATH: &str = "spec.machineConfig.installation";
 
@@ -119,6 +119,17 @@ pub(crate) fn installation(
     let lines = include_str!("install.sh").lines();
     let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
     let mut script = lines.fold(String::new(), |text, line| text + line.trim_start() + "\n");
+    // A proxy that opens TLS needs its CA for the downloads, which come before the user's commands.
+    for (folder, command) in TRUST_STORES {
+        if config
+            .files
+            .iter()
+            .flatten()
+            .any(|file| is_below(&file.path, folder))
+        {
+            let _ = writeln!(script, "! has {command} || {command}");
+        }
+    }
     let mut kept = Programs::new();
     for (program, function) in Program::ALL
         .into_iter()
