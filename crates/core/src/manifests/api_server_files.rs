@@ -34,32 +34,39 @@ pub const ENCRYPTION: &str = "/etc/kubernetes/kube-apiserver/encryption.yaml";
 /// patches take precedence.
 pub(super) fn is_ready_to_encrypt(control_plane: &ControlPlane, machine: &Machine) -> bool {
     control_plane.profile == Profile::Standard
-        && !is_in_the_way_of_encryption(control_plane)
+        && control_plane
+            .api_server
+            .component
+            .extra_arg("encryption-provider-config")
+            .is_none()
+        && !hides_encryption(control_plane)
         && !machine.patches.iter().any(|patch| may_contradict(patch))
 }
 
-/// Whether the API server has a configuration of encryption already, or a volume that would hide ours.
-pub(crate) fn is_in_the_way_of_encryption(control_plane: &ControlPlane) -> bool {
+/// Whether the API server has a volume that would hide our configuration of encryption.
+pub(crate) fn hides_encryption(control_plane: &ControlPlane) -> bool {
     let (given, folder) = (&control_plane.api_server.component, Path::new(FOLDER));
     let is_in_the_way = |volume: &HostPathMount| {
         let path = Path::new(&volume.mount_path);
         // Below a read-only volume, nothing can be mounted where it has no folder.
         volume.name == VOLUME || path.starts_with(folder) || folder.starts_with(path)
     };
-    given.extra_arg("encryption-provider-config").is_some()
-        || given.extra_volumes.iter().any(is_in_the_way)
+    given.extra_volumes.iter().any(is_in_the_way)
 }
 
-/// Turns encryption on below profile `Hardened`, unless something is in the way.
+/// Turns encryption on below profile `Hardened`, unless a volume is in the way. As in that profile, a configuration of the user
+/// takes the place of ours, and the keys stay.
 pub(crate) fn encrypt(control_plane: &mut ControlPlane) {
-    if control_plane.profile >= Profile::Hardened || is_in_the_way_of_encryption(control_plane) {
+    if control_plane.profile >= Profile::Hardened || hides_encryption(control_plane) {
         return;
     }
     let api_server = &mut control_plane.api_server.component;
-    api_server.extra_args.push(Arg {
-        name: "encryption-provider-config".to_owned(),
-        value: ENCRYPTION.to_owned(),
-    });
+    if api_server.extra_arg("encryption-provider-config").is_none() {
+        api_server.extra_args.push(Arg {
+            name: "encryption-provider-config".to_owned(),
+            value: ENCRYPTION.to_owned(),
+        });
+    }
     api_server.extra_volumes.push(HostPathMount {
         name: ENCRYPTION_VOLUME.to_owned(),
         host_path: FOLDER.to_owned(),
@@ -78,7 +85,8 @@ pub fn encrypts(control_plane: &ControlPlane) -> bool {
 }
 
 /// Whether its API servers use these keys, and not a configuration of the user.
-pub(crate) fn has_own_keys(control_plane: &ControlPlane) -> bool {
+#[doc(hidden)]
+pub fn has_own_keys(control_plane: &ControlPlane) -> bool {
     let args = &control_plane.api_server.component.extra_args;
     encrypts(control_plane)
         && last_value(args, "encryption-provider-config") == Some(ENCRYPTION)

@@ -132,10 +132,10 @@ fn resolve_for(
         control_plane.files.extend(script);
         profile::complete(control_plane);
         profile::check(&mut checker, control_plane);
+        keys::complete(&mut checker, &object.spec, control_plane);
         arguments::check(&mut checker, control_plane);
         fields::finds_static_pods(&mut checker, &control_plane.kubelet);
         components::check_settings(&mut checker, control_plane);
-        keys::complete(&mut checker, &object.spec, control_plane);
         patches::check(&mut checker, control_plane);
     }
     let (backup, is_stacked) = (object.spec.backup.as_ref(), object.spec.has_stacked_etcd());

@@ -8,7 +8,7 @@ use kube::ResourceExt;
 use seedbed_core::crd::{self, RotationStatus};
 use seedbed_core::domain::{ControlPlane, Problem, ProblemReason, Profile, sha256_hex, untrusted};
 use seedbed_core::machine::{keys, reported};
-use seedbed_core::manifests::api_server_files::{ENCRYPTION, encryption, encrypts};
+use seedbed_core::manifests::api_server_files::{ENCRYPTION, encryption, has_own_keys};
 use seedbed_core::objects::names;
 use seedbed_core::pki::rotation::steps::{Next, StoredKeys};
 use seedbed_core::pki::rotation::{Edit, Key, Phase};
@@ -64,7 +64,7 @@ pub fn begins_encryption(
     control_plane: &ControlPlane,
     secrets: &BTreeMap<String, Secret>,
 ) -> Result<bool, Blocked> {
-    let is_due = control_plane.profile < Profile::Hardened && encrypts(control_plane);
+    let is_due = control_plane.profile < Profile::Hardened && has_own_keys(control_plane);
     if !is_due || secrets.contains_key(&secret_names::encryption(&control_plane.name)) {
         return Ok(false);
     }

@@ -2,9 +2,7 @@
 
 use crate::crd::ControlPlaneSpec;
 use crate::domain::{ControlPlane, Profile};
-use crate::manifests::api_server_files::{
-    ENCRYPTION, FOLDER, encrypt, is_in_the_way_of_encryption,
-};
+use crate::manifests::api_server_files::{ENCRYPTION, FOLDER, encrypt, hides_encryption};
 use crate::resolve::fields::{self, Checker};
 
 pub(super) fn complete(
@@ -25,16 +23,16 @@ pub(super) fn complete(
         "spec.encryption.enabled",
         control_plane.profile >= Profile::Hardened,
     );
-    let has_own = is_in_the_way_of_encryption(control_plane)
+    let is_hidden = hides_encryption(control_plane)
         || control_plane
             .files
             .iter()
             .any(|file| file.path == ENCRYPTION);
     match spec.encryption.as_ref().and_then(|it| it.enabled) {
         Some(false) if is_hardened => checker.invalid(path, "is false, but profile Hardened always encrypts; remove it"),
-        Some(true) if has_own && !is_hardened => checker.invalid(
+        Some(true) if is_hidden && !is_hardened => checker.invalid(
             path,
-            format!("is true, but the API servers have an encryption-provider-config or a volume at {FOLDER} of your own; remove one of them"),
+            format!("is true, but a volume or a file of your own is in the way at {FOLDER}; put yours into another folder"),
         ),
         Some(true) => encrypt(control_plane),
         _ => {}
