@@ -78,8 +78,8 @@ fn v0_4(spec: &mut Expansion) {
 
     spec.supply("/machineConfig/format", "Script");
     if spec.get("/machineConfig/osPreparation") != false {
-        spec.supply("/machineConfig/installation/containerd/version", "2.3.4");
-        spec.supply("/machineConfig/installation/runc/version", "1.4.3");
+        spec.supply("/machineConfig/installation/containerd/version", "2.3.9");
+        spec.supply("/machineConfig/installation/runc/version", "1.4.5");
         spec.supply("/machineConfig/installation/cniPlugins/version", "1.9.1");
     }
     link_resolv_conf(spec);

@@ -68,10 +68,12 @@ END
 case $(uname -m) in x86_64) arch=amd64 ;; *) arch=arm64 ;; esac
 # The first is for a manifest of 0.3.0, and the second for any other.
 versioned="" installation=""
-for program in containerd runc cniPlugins; do
+# The releases that the mirror has.
+for release in containerd=2.3.4 runc=1.4.3 cniPlugins=1.9.1; do
+    program=${release%=*}
     download="template: https://$mirror/$program, sha256: {$arch: $(sha256sum <srv/mirror/$program | head -c 64)}"
     versioned+="s|^\\(      $program: {version: [0-9.]*\\)}|\\1, $download}|;"
-    installation+="\\n      $program: {$download}"
+    installation+="\\n      $program: {version: ${release#*=}, $download}"
 done
 cat >usr/local/bin/fit-to-testbed <<END
 #!/bin/sh

@@ -23,9 +23,9 @@ spec:
       cniPlugins:
         version: "1.9.1"
       containerd:
-        version: "2.3.4"
+        version: "2.3.9"
       runc:
-        version: "1.4.3"
+        version: "1.4.5"
   machines:
   - address: "10.0.0.21"
     name: w-1

@@ -58,7 +58,7 @@ const CNI_PLUGINS: Pinned = Pinned {
     ],
 };
 
-/// The releases that Seedbed knows, the newest first.
+/// The releases whose checksums Seedbed has. The first is installed if a spec names none.
 fn known(program: Program) -> &'static [Pinned] {
     match program {
         Program::Containerd => &[CONTAINERD, MIRRORED_CONTAINERD],
@@ -67,10 +67,14 @@ fn known(program: Program) -> &'static [Pinned] {
     }
 }
 
-/// The newest release that Seedbed knows.
+/// The newest release that Seedbed knows. Machines verify one that is not [`known`] with its makers' checksum file.
 #[doc(hidden)]
 pub fn newest_release(program: Program) -> &'static str {
-    known(program)[0].version
+    match program {
+        Program::Containerd => "2.3.9",
+        Program::Runc => "1.4.5",
+        Program::CniPlugins => CNI_PLUGINS.version,
+    }
 }
 
 fn download_of(given: &Installation, program: Program) -> Download {
@@ -92,7 +96,7 @@ pub fn newer_programs(config: Option<&MachineConfig>) -> Vec<String> {
             Some(version) if numbers(&version) < numbers(newest) => Some(format!(
                 "{PATH}.{field}.version is {version}; Seedbed knows {newest}"
             )),
-            None if known(program).len() > 1 => Some(format!(
+            None if known(program)[0].version != newest => Some(format!(
                 "{PATH}.{field}.version is not set, so machines keep what they have; Seedbed knows {newest}"
             )),
             _ => None,
