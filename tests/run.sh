@@ -22,10 +22,8 @@ targets_of() { # suite...
 
 # The names of the steps of a suite. Most suites have none.
 steps_of() { # suite
-    local file
-    for file in "tests/$1/main.rs" "tests/e2e/$1.rs"; do
-        [ ! -e "$file" ] || sed 's|//.*||' "$file" | tr -d '\n' | grep -oP 'steps!\[.*?\];' | grep -oP '::\K\w+'
-    done
+    local file=tests/e2e/$1.rs
+    [ ! -e "$file" ] || sed 's|//.*||' "$file" | tr -d '\n' | grep -oP 'steps!\[.*?\];' | grep -oP '::\K\w+'
 }
 
 if [ "${1:-}" = --list ]; then

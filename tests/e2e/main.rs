@@ -48,6 +48,7 @@ mod external_etcd;
 mod faults;
 mod gitops;
 mod in_place;
+mod incidents;
 mod journal;
 mod kills;
 mod kubelet;

@@ -97,7 +97,7 @@ pub struct Running(BTreeSet<(String, String)>);
 impl Running {
     pub fn on(site: &Site) -> Result<Self> {
         let mut lines = site.run(
-            r#"kubectl get pods -A -l tier!=control-plane -o 'jsonpath={range .items[*]}{.metadata.name},{..containerStatuses[*].containerID}{"\n"}{end}'"#,
+            r#"kubectl get pods -A -l tier!=control-plane,seedbed.dev/pod-check!=start -o 'jsonpath={range .items[*]}{.metadata.name},{..containerStatuses[*].containerID}{"\n"}{end}'"#,
         )?;
         for server in site.servers.servers.iter().filter(|it| it.is_on()) {
             let name = server.name();

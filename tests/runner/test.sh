@@ -11,7 +11,7 @@ cd "$folder"
 unset RESUME STEPS SEEDBED_SOAK FOCUS SCENARIO WALKS SEEDBED_{PROGRAM,LIVE,LIVE_SEED,MODEL_SEED,MODEL_WALKS}
 export CARGO_TARGET_DIR=$folder/target SEEDBED_CACHE=$folder/cache PROPTEST_RNG_SEED=1 CARGO_TERM_COLOR=never
 
-mkdir -p src tests/{e2e,incidents,testbed} cache/tools cache/bin/{etcd-3.6,etcd,containerd,coredns}
+mkdir -p src tests/{e2e,testbed} cache/tools cache/bin/{etcd-3.6,etcd,containerd,coredns}
 touch cache/bin/{etcd-3.6,etcd,containerd,coredns}/already-built
 ln -s "${nextest%/bin/*}" cache/tools/
 cp -r "$project"/{.config,rust-toolchain.toml} .
@@ -63,19 +63,9 @@ fn run_steps() {
     assert!(is_well);
 }
 END
-target tests/incidents/main.rs
-cat >>tests/incidents/main.rs <<'END'
-/*
-const STEPS: &[Step] = steps![
-    etcd::first [],
-    etcd::second [1, 2],
-];
-*/
-#[test]
-fn every_incident() { run_steps() }
-END
+echo 'const FAULTS = steps![etcd::first, etcd::second];' >tests/e2e/incidents.rs
 printf 'const STEPS = steps![\n    // Not day::this.\n    day::one,\n];\nconst MORE = steps![day::two];\nuse no::step;\n' >tests/e2e/life.rs
-echo 'mod life { #[test] fn journey() { crate::run_steps() } }' >>tests/e2e.rs
+printf 'mod %s { #[test] fn journey() { crate::run_steps() } }\n' incidents life >>tests/e2e.rs
 cargo generate-lockfile --quiet --offline
 
 fail() {

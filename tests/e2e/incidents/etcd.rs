@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
-use crate::cluster::{Cluster, UP, eventually};
+use super::cluster::{Cluster, eventually};
+use crate::site::UP;
 
-const ETCD_CLUSTER: &str =
+pub const ETCD_CLUSTER: &str =
     "kubectl -n clusters get etcdclusters.seedbed.dev prod --request-timeout 10s";
 const WRITE: &str = "kubectl annotate --overwrite --request-timeout 5s service web written=$RANDOM";
 /// Stores 900 kB as ConfigMap `$1`. `kubectl apply` would take seconds to parse that.
@@ -29,8 +30,8 @@ fn fill(cluster: &Cluster, name: &str) -> Result<()> {
 /// F35.
 pub fn full_of_history(cluster: &Cluster) -> Result<()> {
     fill(cluster, "large")?;
-    let advice = cluster.finds("DatabaseFull", None)?;
-    cluster.awaits("writes", WRITE)?;
+    let advice = cluster.finds_first("DatabaseFull", None)?;
+    cluster.until("writes", WRITE)?;
     cluster.follow(&advice)?;
     cluster.run("kubectl delete configmap large").map(drop)
 }
@@ -53,14 +54,14 @@ pub fn full_of_objects(cluster: &Cluster) -> Result<()> {
          ssh ubuntu@10.0.0.11 curl -s localhost:2381/metrics | awk '/^etcd_mvcc_db_total_size_in_bytes/ {{ size = $2 }} \
          /^etcd_server_quota_backend_bytes/ {{ exit size < 0.82 * $2 }}' && break; done"
     ))?;
-    cluster.finds("DatabaseFilling", None)?;
+    cluster.finds_first("DatabaseFilling", None)?;
     fill_with_objects(cluster)?;
     // For longer than a Lease lasts.
     cluster.run("for _ in $(seq 15); do kubectl get service web --request-timeout 10s || exit; sleep 2; done")?;
     cluster.fails(WRITE)?;
-    let advice = cluster.finds("DatabaseFull", None)?;
+    let advice = cluster.finds_first("DatabaseFull", None)?;
     cluster.run(DELETE)?;
-    cluster.awaits("writes", WRITE)?;
+    cluster.until("writes", WRITE)?;
     cluster.follow(&advice).map(drop)
 }
 
@@ -75,6 +76,7 @@ pub fn raised_quota(cluster: &Cluster) -> Result<()> {
 }
 
 pub fn member_cut_off(cluster: &Cluster) -> Result<()> {
+    cluster.may_lose(&[3]);
     cluster.clients_leave(3, || cluster.block(3, &["tcp dport 2380"]))?;
     cluster.run(WRITE)?;
     cluster.repairs("MemberUnhealthy", Some(3))?;
@@ -82,6 +84,7 @@ pub fn member_cut_off(cluster: &Cluster) -> Result<()> {
 }
 
 pub fn wrong_argument(cluster: &Cluster) -> Result<()> {
+    cluster.may_lose(&[2]);
     let manifest = "/etc/kubernetes/manifests/etcd.yaml";
     cluster.on(
         2,
@@ -99,6 +102,7 @@ pub fn wrong_argument(cluster: &Cluster) -> Result<()> {
 
 /// The copy lacks the room that etcd has reserved for its log, so the next write fails.
 pub fn full_disk(cluster: &Cluster) -> Result<()> {
+    cluster.may_lose(&[3]);
     cluster.on(3,
         "kill -STOP $(pidof etcd) && cd /var/lib && mkdir -p etcd-before && mount --bind etcd etcd-before && mount --make-private etcd-before && \
          mount -t tmpfs -o size=1500m,mode=700 small etcd && cp -a --sparse=always etcd-before/. etcd && umount etcd-before && rm -f etcd/member/wal/*.tmp && \
@@ -109,38 +113,8 @@ pub fn full_disk(cluster: &Cluster) -> Result<()> {
     cluster.follow(&advice).map(drop)
 }
 
-/// The first time, the member is replaced. The second time, that takes a person.
-pub fn damaged_database(cluster: &Cluster) -> Result<()> {
-    let damage = "kill -STOP $(pidof etcd) && dd if=/dev/zero of=/var/lib/etcd/member/snap/db bs=1M count=1 conv=notrunc && kill -KILL $(pidof etcd)";
-    let old = cluster.run(&member(1, "id"))?;
-    cluster.clients_leave(1, || cluster.on(1, damage).map(drop))?;
-    // It exits with 1 while a change is under way.
-    cluster.follow(&format!(
-        "{}; test $? -le 1",
-        cluster.finds("MemberDamaged", Some(1))?
-    ))?;
-    cluster.awaits(
-        "a new member",
-        &format!("{} | grep -v {old}", member(1, "id")),
-    )?;
-    cluster.on(1, "ls /var/lib/etcd/member.*/snap/db")?;
-    cluster.is_healthy()?;
-
-    cluster.on(1, damage)?;
-    let advice = is_not_replaced(cluster, 1, "MemberDamagedAgain")?;
-    cluster.follow(&format!("echo server-1 | {advice}"))?;
-    cluster.repairs("AwaitingMachines", Some(1))
-}
-
-/// A command that prints a field of a server's member.
-fn member(server: u8, field: &str) -> String {
-    format!(
-        r#"{ETCD_CLUSTER} -o 'jsonpath={{.status.members[?(@.machine=="server-{server}")].{field}}}'"#
-    )
-}
-
 /// Waits for a finding, and then for longer than `nodeLoss.timeout`. Returns the advised command.
-fn is_not_replaced(cluster: &Cluster, server: u8, reason: &str) -> Result<String> {
+pub fn is_not_replaced(cluster: &Cluster, server: u8, reason: &str) -> Result<String> {
     let members = || {
         eventually("the members", || {
             cluster.run(&format!(
@@ -149,7 +123,7 @@ fn is_not_replaced(cluster: &Cluster, server: u8, reason: &str) -> Result<String
         })
     };
     let before = members()?;
-    let advice = cluster.finds(reason, Some(server))?;
+    let advice = cluster.finds_first(reason, Some(server))?;
     sleep(Duration::from_secs(75));
     ensure!(members()? == before, "a member was replaced");
     Ok(advice)

@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use testbed::progress::say;
 
-use crate::cluster::{Cluster, eventually};
+use super::cluster::{Cluster, eventually};
 
 const RESTORE: &str = "seedbed restore -f cluster.yaml";
 const SEEN: &str = "kubectl get configmap mark -o jsonpath={.data.mark}";
@@ -38,6 +38,7 @@ fn leftovers(cluster: &Cluster) -> Result<String> {
 }
 
 pub fn interrupted_restore(cluster: &Cluster) -> Result<()> {
+    cluster.may_lose(&[1, 2, 3, 4]);
     let (wrong, right) = (back_up(cluster, "wrong")?, back_up(cluster, "right")?);
     back_up(cluster, "present")?;
     interrupt(cluster, &wrong)?;
@@ -50,6 +51,30 @@ pub fn interrupted_restore(cluster: &Cluster) -> Result<()> {
     say(&cluster.run(&format!("echo prod | {RESTORE} --backup {right}"))?);
     ensure!(cluster.run(SEEN)? == "right" && leftovers(cluster)?.is_empty());
     Ok(())
+}
+
+/// Both lost servers return at once, and would have a quorum of the old cluster.
+pub fn restore_beside_a_sick_worker(cluster: &Cluster) -> Result<()> {
+    cluster.may_lose(&[1, 2, 3, 4]);
+    let lost = [2, 3].map(|number| cluster.server(number));
+    cluster.on(4, "systemctl stop kubelet")?;
+    lost.iter().try_for_each(|server| server.power_off())?;
+    let output = cluster.run(&format!("{RESTORE} --yes"))?;
+    say(&output);
+    let mut lines = output.lines();
+    ensure!(lines.any(|line| line.contains("Not back yet") && line.contains("server-4")));
+
+    lost.iter().try_for_each(|server| server.boot())?;
+    for server in [2, 3] {
+        eventually("the guard's veto", || {
+            cluster.on(
+                server,
+                "journalctl -b -u kubelet | grep 'has gone on without it'",
+            )
+        })?;
+    }
+    cluster.up()?;
+    cluster.awaits("{.status.etcdMembers}", "3/3")
 }
 
 pub fn stale_file(cluster: &Cluster) -> Result<()> {
@@ -80,6 +105,7 @@ pub fn stale_file(cluster: &Cluster) -> Result<()> {
 
 pub fn lost_quorum_in_a_rotation(cluster: &Cluster) -> Result<()> {
     const ROTATE: &str = "seedbed rotate -f cluster.yaml --key ClusterCA --key Encryption";
+    cluster.may_lose(&[1, 2, 3, 4]);
     cluster.run(&format!(
         "cp $KUBECONFIG stolen && {ROTATE} --print >rotation.yaml && \
          kubectl -n clusters patch controlplanes.seedbed.dev prod --type merge --patch-file rotation.yaml"
@@ -102,10 +128,10 @@ pub fn lost_quorum_in_a_rotation(cluster: &Cluster) -> Result<()> {
     for (server, count) in lost().zip([2, 3]) {
         cluster.unblock(server)?;
         let members = "kubectl -n clusters get controlplanes.seedbed.dev prod --request-timeout 5s -o jsonpath={.status.etcdMembers}";
-        cluster.awaits("its member", &format!("{members} | grep ^{count}/"))?;
+        cluster.until("its member", &format!("{members} | grep ^{count}/"))?;
     }
 
-    cluster.awaits(
+    cluster.until(
         "the Nodes",
         "kubectl wait nodes --all --for condition=Ready --timeout 5s",
     )?;

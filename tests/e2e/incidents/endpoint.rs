@@ -6,7 +6,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
-use crate::cluster::{Cluster, UP, eventually};
+use super::cluster::{Cluster, eventually};
+use crate::site::UP;
 
 pub fn deleted_operator(cluster: &Cluster) -> Result<()> {
     cluster.run("kubectl -n seedbed-system delete deployment seedbed --cascade=foreground")?;
@@ -38,7 +39,7 @@ pub fn dead_webhook(cluster: &Cluster) -> Result<()> {
 pub fn hung_virtual_ip(cluster: &Cluster) -> Result<()> {
     let holder = cluster.holders().pop().context("nobody has the address")?;
     cluster.on(holder, "systemctl kill -s STOP seedbed-virtual-ip")?;
-    let advice = cluster.finds("EndpointDown", None)?;
+    let advice = cluster.finds_first("EndpointDown", None)?;
     eventually("another holder", || {
         cluster
             .holders()
@@ -55,8 +56,9 @@ pub fn hung_virtual_ip(cluster: &Cluster) -> Result<()> {
 pub fn deleted_virtual_ip(cluster: &Cluster) -> Result<()> {
     const ACCEPT: &str =
         "kubectl -n clusters annotate controlplanes.seedbed.dev prod seedbed.dev/accept-endpoint";
+    cluster.may_lose(&[4]);
     cluster.run("grep -v 'virtualIP: {}' cluster.yaml | kubectl apply -f -")?;
-    cluster.finds("Stalled", None)?;
+    cluster.finds_first("Stalled", None)?;
     ensure!(cluster.holders().len() == 1);
     // The load balancer that was to take the address over never does.
     cluster.run(&format!("{ACCEPT}=10.0.0.10:6443"))?;
@@ -74,6 +76,7 @@ pub fn deleted_virtual_ip(cluster: &Cluster) -> Result<()> {
 
 /// To the machines, this is the same as a load balancer that is gone for good.
 pub fn lost_endpoint(cluster: &Cluster) -> Result<()> {
+    cluster.may_lose(&[4]);
     (1..=4).try_for_each(|server| cluster.block(server, &["ip daddr 10.0.0.10"]))?;
     operator_keeps_leading(cluster)?;
     let said = cluster.fails(&format!("timeout 30 {UP}"))?;

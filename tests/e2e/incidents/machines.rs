@@ -2,12 +2,14 @@
 
 use anyhow::{Result, ensure};
 
-use crate::cluster::{Cluster, UP, eventually};
+use super::cluster::{Cluster, eventually};
+use crate::site::UP;
 
 /// Prints the ID of the agent's process.
 const AGENT: &str = r"ss -Hltnp sport = :10270 | grep -oP 'pid=\K[0-9]+'";
 
 pub fn stopped_services(cluster: &Cluster) -> Result<()> {
+    cluster.may_lose(&[2, 4]);
     cluster.on(2, "systemctl stop containerd")?;
     cluster.on(4, "systemctl disable --now kubelet")?;
     let said = cluster.run(&format!("{UP} --check"))?;
@@ -24,6 +26,7 @@ pub fn stopped_services(cluster: &Cluster) -> Result<()> {
 }
 
 pub fn hung_services(cluster: &Cluster) -> Result<()> {
+    cluster.may_lose(&[2, 4]);
     let kubelet = freeze(cluster, 2, "pidof kubelet")?;
     let containerd = freeze(cluster, 4, "pidof containerd")?;
     cluster.repairs("KubeletDown", Some(2))?;
@@ -39,6 +42,7 @@ pub fn hung_agent(cluster: &Cluster) -> Result<()> {
 }
 
 pub fn missing_programs(cluster: &Cluster) -> Result<()> {
+    cluster.may_lose(&[4]);
     let programs = "/usr/bin/kubelet /usr/local/sbin/runc /usr/local/bin/containerd-shim-runc-v2 /opt/cni/bin/bridge";
     cluster.on(
         4,
@@ -51,7 +55,7 @@ pub fn missing_programs(cluster: &Cluster) -> Result<()> {
 
 pub fn missing_image(cluster: &Cluster) -> Result<()> {
     cluster.on(2, &format!("ctr -n k8s.io images rm $(ctr -n k8s.io images ls -q | grep ^seedbed.invalid) && kill -KILL $({AGENT})"))?;
-    cluster.awaits(
+    cluster.until(
         "the pull to fail",
         "kubectl -n kube-system get pod seedbed-agent-server-2 | grep -E 'ErrImage|ImagePull'",
     )?;
@@ -61,6 +65,7 @@ pub fn missing_image(cluster: &Cluster) -> Result<()> {
 
 /// First on a machine that was set up by this release, and then as on one from 0.2.0.
 pub fn changed_hostname(cluster: &Cluster) -> Result<()> {
+    cluster.may_lose(&[4]);
     cluster.on(4, "hostname renamed && systemctl restart kubelet")?;
     has_heartbeat(cluster, 4)?;
     cluster.on(4, "rm /etc/systemd/system/kubelet.service.d/10-seedbed-*.conf && systemctl daemon-reload && systemctl restart kubelet")?;
@@ -70,14 +75,16 @@ pub fn changed_hostname(cluster: &Cluster) -> Result<()> {
 }
 
 pub fn deleted_server_node(cluster: &Cluster) -> Result<()> {
+    cluster.may_lose(&[2]);
     returns_on_another_range(cluster, 2, || {
-        let advice = cluster.finds("NodeMissing", Some(2))?;
-        cluster.awaits("its agent to register it", "kubectl get node server-2")?;
+        let advice = cluster.finds_first("NodeMissing", Some(2))?;
+        cluster.until("its agent to register it", "kubectl get node server-2")?;
         cluster.follow(&advice).map(drop)
     })
 }
 
 pub fn deleted_worker_node(cluster: &Cluster) -> Result<()> {
+    cluster.may_lose(&[4]);
     returns_on_another_range(cluster, 4, || cluster.repairs("NodeMissing", Some(4)))
 }
 
@@ -120,6 +127,7 @@ fn returns_on_another_range(
 
 /// Their liveness probes end both.
 pub fn hung_api_server_and_member(cluster: &Cluster) -> Result<()> {
+    cluster.may_lose(&[3]);
     let api_server = cluster.on(3, "pidof kube-apiserver")?;
     cluster.clients_leave(3, || freeze(cluster, 3, "pidof kube-apiserver").map(drop))?;
     cluster.repairs("ApiServerDown", Some(3))?;
@@ -156,7 +164,7 @@ pub fn hung_controllers(cluster: &Cluster) -> Result<()> {
         frozen.push((server, freeze(cluster, server, &process)?));
     }
     ensure!(
-        cluster.finds("OperatorLate", None)?.is_empty(),
+        cluster.finds_first("OperatorLate", None)?.is_empty(),
         "nobody has to act"
     );
     cluster.up()?;
@@ -170,12 +178,13 @@ pub fn hung_controllers(cluster: &Cluster) -> Result<()> {
 
 /// `up` still repairs the worker, and brings the others a new build.
 pub fn dead_server(cluster: &Cluster) -> Result<()> {
+    cluster.may_lose(&[3]);
     cluster.block(3, &["iifname eth0", "oifname eth0"])?;
-    cluster.awaits(
+    cluster.until(
         "the operator to notice",
         "kubectl -n clusters get controlplanes.seedbed.dev prod --request-timeout 5s -o jsonpath={.status.readyReplicas} | grep -x 2",
     )?;
-    let advice = cluster.finds("MachineDown", Some(3))?;
+    let advice = cluster.finds_first("MachineDown", Some(3))?;
     cluster.on(4, "systemctl stop kubelet")?;
     let said = cluster.fails(&format!("echo >>/usr/local/bin/seedbed && {UP}"))?;
     ensure!(said.contains("left out:\n  server-3: "), "{said}");
@@ -204,5 +213,5 @@ fn has_heartbeat(cluster: &Cluster, server: u8) -> Result<()> {
         "kubectl -n kube-node-lease get lease server-{server} -o jsonpath={{.spec.renewTime}}"
     );
     let before = cluster.run(&renewed)?;
-    cluster.awaits("its kubelet", &format!("{renewed} | grep -vF {before}"))
+    cluster.until("its kubelet", &format!("{renewed} | grep -vF {before}"))
 }

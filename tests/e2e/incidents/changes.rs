@@ -3,7 +3,8 @@
 use anyhow::{Result, ensure};
 use testbed::progress::say;
 
-use crate::cluster::Cluster;
+use super::cluster::Cluster;
+use crate::workloads::without_failed_calls;
 
 /// Calls the API through its Service, as pods do, until a file is removed. No forwarder protects that way.
 const CALL_THE_SERVICE: &str = "touch calling; (while [ -e calling ] && [ $((n += 1)) -le 9000 ]; do \
@@ -12,7 +13,7 @@ const CALL_THE_SERVICE: &str = "touch calling; (while [ -e calling ] && [ $((n +
 pub fn new_argument(cluster: &Cluster) -> Result<()> {
     cluster.on(4, CALL_THE_SERVICE)?;
     let edit = r"sed -i '/event-ttl/d; s/^  addons:/  apiServer: {extraArgs: [{name: event-ttl, value: '$RANDOM'm}]}\n&/' cluster.yaml";
-    cluster.without_failed_calls(|| {
+    without_failed_calls(cluster, || {
         cluster
             .run(&format!("{edit} && time seedbed up"))
             .map(|said| say(&said))
@@ -34,7 +35,7 @@ pub fn new_argument(cluster: &Cluster) -> Result<()> {
 
 pub fn new_keys(cluster: &Cluster) -> Result<()> {
     let rotate = "cp $KUBECONFIG stolen && time seedbed rotate -f cluster.yaml --yes";
-    cluster.without_failed_calls(|| cluster.run(rotate).map(|said| say(&said)))?;
+    without_failed_calls(cluster, || cluster.run(rotate).map(|said| say(&said)))?;
     cluster
         .fails("kubectl --kubeconfig stolen get nodes")
         .map(drop)

@@ -1,0 +1,117 @@
+//! Settings with which an API server is ready, and locks out pods or the operator.
+
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+use testbed::progress::say;
+
+use super::cluster::{Cluster, blocks_of};
+use crate::site::CONTROL_PLANE;
+use crate::workloads::without_failed_calls;
+
+const WRONG: &str = "seedbed up -f wrong.yaml --yes";
+
+fn argument(name: &str, value: &str) -> Value {
+    json!({"apiServer": {"extraArgs": [{"name": name, "value": value}]}})
+}
+
+fn write_wrong(cluster: &Cluster, spec: &Value) -> Result<()> {
+    cluster.write_manifest("wrong.yaml", &[("ControlPlane", &json!({"spec": spec}))])
+}
+
+/// The first server gets its old files back, and `up` gives a reason with these `words`.
+pub fn is_rolled_back(cluster: &Cluster, spec: &Value, words: &str) -> Result<()> {
+    let api_servers = || [1, 2, 3].map(|server| cluster.on(server, "pidof kube-apiserver").ok());
+    let before = api_servers();
+    write_wrong(cluster, spec)?;
+    without_failed_calls(cluster, || {
+        let output = cluster.fails(WRONG)?;
+        say(&output);
+        let (machine, cause) = cluster.awaits_failure(CONTROL_PLANE)?;
+        cluster.may_lose(&[machine.name().trim_start_matches("server-").parse()?]);
+        ensure!(cause.contains(words) && output.contains(words), "{cause}");
+        cluster.up()
+    })?;
+    let restarted = before
+        .into_iter()
+        .zip(api_servers())
+        .filter(|(old, new)| old != new);
+    ensure!(restarted.count() == 1, "it has not stopped at one server");
+    Ok(())
+}
+
+pub fn replaced_issuer(cluster: &Cluster) -> Result<()> {
+    let spec = argument("service-account-issuer", "https://oidc.example.net");
+    is_rolled_back(cluster, &spec, "refuses the tokens")
+}
+
+pub fn other_audience(cluster: &Cluster) -> Result<()> {
+    is_rolled_back(
+        cluster,
+        &argument("api-audiences", "vault"),
+        "refuses the tokens",
+    )
+}
+
+pub fn no_rbac(cluster: &Cluster) -> Result<()> {
+    write_wrong(cluster, &argument("authorization-mode", "Node"))?;
+    cluster.refuses(WRONG, &["lacks RBAC"])
+}
+
+fn always_pull(is_checked: bool) -> Value {
+    let mut spec = argument(
+        "enable-admission-plugins",
+        "NodeRestriction,AlwaysPullImages",
+    );
+    if !is_checked {
+        spec["ignoreChecks"] = json!(["FlagCombinations"]);
+    }
+    spec
+}
+
+pub fn always_pull_images(cluster: &Cluster) -> Result<()> {
+    write_wrong(cluster, &always_pull(true))?;
+    cluster.refuses(WRONG, &["nothing was changed", "AlwaysPullImages"])?;
+    is_rolled_back(cluster, &always_pull(false), "cannot start")
+}
+
+/// Agents do not find the operator's Deployment without its label, so the change passes as it would with those of 0.3.
+pub fn change_that_stops_the_operator(cluster: &Cluster) -> Result<()> {
+    let label = "kubectl -n seedbed-system label deployment seedbed app.kubernetes.io/name";
+    write_wrong(cluster, &always_pull(false))?;
+    cluster.run(&format!("{label}- && kubectl apply -f wrong.yaml"))?;
+    cluster.awaits_rollouts(&[CONTROL_PLANE])?;
+    cluster.run(&format!(
+        "{label}=seedbed && kubectl -n seedbed-system delete pods --all"
+    ))?;
+    cluster.repairs("OperatorDown", None)?;
+    (1..=3).try_for_each(|server| {
+        let lacks_it = "! grep -z AlwaysPullImages /proc/$(pidof kube-apiserver)/cmdline";
+        cluster.on(server, lacks_it).map(drop)
+    })
+}
+
+/// Merges a block of the manual into the ControlPlane, and rolls that out.
+pub fn roll_out(cluster: &Cluster, block: &str) -> Result<()> {
+    let patch: Value = serde_saphyr::from_str(block)?;
+    cluster.edit(&["ControlPlane"], &patch["spec"])?;
+    cluster.awaits_rollouts(&[CONTROL_PLANE])
+}
+
+pub fn issuer_recipe(cluster: &Cluster) -> Result<()> {
+    let old = cluster.run("kubectl create token default")?;
+    let blocks = blocks_of("access.md", "A new issuer of tokens")?;
+    without_failed_calls(cluster, || {
+        blocks.iter().try_for_each(|block| roll_out(cluster, block))
+    })?;
+    let claims =
+        cluster.run("kubectl create token default | cut -d. -f2 | tr _- /+ | base64 -d; true")?;
+    ensure!(
+        claims.contains(r#""iss":"https://oidc.example.net""#),
+        "{claims}"
+    );
+    let answer = cluster.run(&format!(
+        "curl -ks -o /dev/null -w '%{{http_code}}' -H 'Authorization: Bearer {old}' https://10.0.0.10:6443/api"
+    ))?;
+    ensure!(answer == "200", "an old token gets {answer}");
+    Ok(())
+}

@@ -1,0 +1,105 @@
+//! A cluster that `init` has encrypted moves to a KMS plugin.
+
+use std::fs::{self, File};
+use std::os::fd::AsRawFd;
+
+use anyhow::{Context, Result, ensure};
+use bytes::Bytes;
+use h2::RecvStream;
+use h2::server::SendResponse;
+use http::{HeaderMap, Request, Response};
+use serde_json::json;
+use tokio::net::{UnixListener, UnixStream};
+use tokio::runtime::Runtime;
+
+use super::cluster::{Cluster, blocks_of};
+use super::effects::{is_rolled_back, roll_out};
+use crate::workloads::without_failed_calls;
+
+/// A configuration of the user that lacks Seedbed's keys.
+pub fn forgotten_keys(cluster: &Cluster) -> Result<()> {
+    let path = "/etc/kubernetes/kube-apiserver/own.yaml";
+    let content = "apiVersion: apiserver.config.k8s.io/v1\nkind: EncryptionConfiguration\n\
+        resources: [{resources: [secrets], providers: [{identity: {}}]}]\n";
+    let spec = json!({
+        "apiServer": {"extraArgs": [{"name": "encryption-provider-config", "value": path}]},
+        "machineConfig": {"files": [{"path": path, "content": content}]},
+    });
+    is_rolled_back(cluster, &spec, "kube-apiserver")
+}
+
+pub fn kms_recipe(cluster: &Cluster) -> Result<()> {
+    cluster.run("kubectl create secret generic old --from-literal=key=readable")?;
+    let _plugins = start_plugins(cluster)?;
+    let blocks = blocks_of("rotation.md", "Moving to KMS")?;
+    let [prepare, first, rewrite] = &blocks[..] else {
+        anyhow::bail!("the recipe has other blocks");
+    };
+    without_failed_calls(cluster, || {
+        cluster.run(prepare)?;
+        roll_out(cluster, first)?;
+        roll_out(cluster, &first.replace("step-1", "step-2"))?;
+        cluster.run(rewrite)?;
+        roll_out(cluster, &first.replace("step-1", "step-3"))
+    })?;
+    cluster.on(1, "! grep secretbox /etc/kubernetes/kube-apiserver/kms.yaml && grep -aq k8s:enc:kms:v2 /var/lib/etcd/member/snap/db")?;
+    cluster.run("kubectl get secrets,configmaps -A")?;
+    let value = cluster.run("kubectl get secret old -o jsonpath={.data.key} | base64 -d")?;
+    ensure!(value == "readable", "{value}");
+    Ok(())
+}
+
+/// Serves version 2 of the KMS protocol on each server, until the result is dropped.
+fn start_plugins(cluster: &Cluster) -> Result<Runtime> {
+    let runtime = Runtime::new()?;
+    for number in 1..=3 {
+        let folder = cluster.server(number).file("/var/lib/kms");
+        fs::create_dir_all(&folder)?;
+        // The folder's own path may be too long for a socket.
+        let (folder, _entered) = (File::open(folder)?, runtime.enter());
+        let listener =
+            UnixListener::bind(format!("/proc/self/fd/{}/kms.sock", folder.as_raw_fd()))?;
+        runtime.spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                tokio::spawn(serve(stream));
+            }
+        });
+    }
+    Ok(runtime)
+}
+
+async fn serve(stream: UnixStream) -> Result<()> {
+    let mut connection = h2::server::handshake(stream).await?;
+    while let Some(Ok((request, response))) = connection.accept().await {
+        tokio::spawn(answer(request, response));
+    }
+    Ok(())
+}
+
+/// Each message is a few short fields of Protocol Buffers, and the first one of a request has the key to wrap or unwrap.
+async fn answer(request: Request<RecvStream>, mut response: SendResponse<Bytes>) -> Result<()> {
+    let (head, mut body) = request.into_parts();
+    let mut received = Vec::new();
+    while let Some(bytes) = body.data().await {
+        received.extend(bytes?);
+    }
+    let inverted = || -> Result<Vec<u8>> {
+        let length = usize::from(*received.get(6).context("no key")?);
+        Ok(received[7..][..length].iter().map(|byte| !byte).collect())
+    };
+    let fields: Vec<Vec<u8>> = match head.uri.path().rsplit('/').next() {
+        Some("Encrypt") => vec![inverted()?, "key-1".into()],
+        Some("Decrypt") => vec![inverted()?],
+        _ => vec!["v2".into(), "ok".into(), "key-1".into()],
+    };
+    let mut message = vec![0; 5];
+    for (number, field) in (1..).zip(fields) {
+        message.extend([number << 3 | 2, field.len().try_into()?]);
+        message.extend(field);
+    }
+    message[4] = (message.len() - 5).try_into()?;
+    let head = Response::builder().header("content-type", "application/grpc");
+    let mut stream = response.send_response(head.body(())?, false)?;
+    stream.send_data(message.into(), false)?;
+    Ok(stream.send_trailers(HeaderMap::from_iter([("grpc-status".parse()?, 0.into())]))?)
+}
