@@ -11,7 +11,9 @@ use testbed::wait::block_until;
 use crate::endpoints::{virtual_ip_ends, worker_reaches_the_api};
 use crate::site::{Site, Steps, UP, on_servers};
 use crate::stage::{MACHINES_LIMIT, tell};
-use crate::workloads::{application_works, is_healthy, start_application, without_failed_calls};
+use crate::workloads::{
+    application_works, is_healthy, no_pod_was_blamed, start_application, without_failed_calls,
+};
 use crate::{cilium, journey};
 
 const STEPS: Steps = steps![
@@ -57,11 +59,17 @@ fn found(site: &Site) -> Result<()> {
     start_application(site)
 }
 
-/// Cilium enforces them, and `status` does not claim that nothing does.
+/// Cilium enforces them, and `status` does not claim that nothing does. The pod check blames no Node for one that denies all.
 fn policies(site: &Site) -> Result<()> {
-    let spec = json!({"podSelector": {"matchLabels": {"app": "web"}}});
-    let policy = json!({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "deny"}, "spec": spec});
-    site.run(&format!("kubectl create -f - <<<'{policy}'"))?;
+    let web = json!({"podSelector": {"matchLabels": {"app": "web"}}});
+    // Users make these exceptions, or lose DNS and metrics.
+    let others =
+        json!({"key": "k8s-app", "operator": "NotIn", "values": ["kube-dns", "metrics-server"]});
+    let all = json!({"podSelector": {"matchExpressions": [others]}, "policyTypes": ["Ingress", "Egress"]});
+    for (namespace, spec) in [("default", web), ("kube-system", all)] {
+        let policy = json!({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "deny"}, "spec": spec});
+        site.run(&format!("kubectl -n {namespace} create -f - <<<'{policy}'"))?;
+    }
     block_until("a dropped call", MACHINES_LIMIT, || {
         site.refuses(
             "kubectl exec deployment/client -- curl -sS -m 5 http://web/passwd",
@@ -72,7 +80,9 @@ fn policies(site: &Site) -> Result<()> {
     thread::sleep(Duration::from_secs(90));
     let findings = site.json("seedbed status prod -o json")?["findings"].to_string();
     ensure!(!findings.contains("PoliciesNotEnforced"), "{findings}");
-    site.run("kubectl delete networkpolicy deny").map(drop)
+    no_pod_was_blamed(site)?;
+    site.run("kubectl delete networkpolicy -A --field-selector metadata.name=deny")
+        .map(drop)
 }
 
 /// The virtual IP stays until Cilium has the forwarders' address.

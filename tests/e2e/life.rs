@@ -11,7 +11,7 @@ use testbed::build::{self, NEXT_CONTAINERD};
 
 use crate::journey;
 use crate::site::{Steps, on_servers};
-use crate::workloads::{found, is_healthy};
+use crate::workloads::{found, is_healthy, no_pod_was_blamed};
 
 pub use self::outages::{frozen_holder, power_cut};
 
@@ -46,7 +46,11 @@ fn journey() {
             if !steps.begin_with("interrupted_founding") {
                 found(site)?;
             }
-            steps.run(|step| step(site).and_then(|()| is_healthy(site)))
+            steps.run(|step| {
+                step(site)?;
+                is_healthy(site)?;
+                no_pod_was_blamed(site)
+            })
         })
     })]);
 }

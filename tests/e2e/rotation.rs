@@ -6,7 +6,7 @@ mod stolen;
 
 use crate::journey;
 use crate::site::{Steps, on_servers};
-use crate::workloads::{found, is_healthy};
+use crate::workloads::{found, is_healthy, no_pod_was_blamed};
 
 const STEPS: Steps = steps![
     // Faults F42 to F47 of tests/offline/docs/faults.md.
@@ -21,7 +21,11 @@ fn journey() {
             found(site)?;
             site.run("kubectl create secret generic old --from-literal=it=readable && seedbed backup now --output first")?;
             stolen::steal(site)?;
-            steps.run(|step| step(site).and_then(|()| is_healthy(site)))
+            steps.run(|step| {
+                step(site)?;
+                is_healthy(site)?;
+                no_pod_was_blamed(site)
+            })
         })
     })]);
 }

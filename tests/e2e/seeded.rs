@@ -8,6 +8,7 @@ mod findings;
 mod members;
 mod moves;
 mod pools;
+mod quota;
 mod restore;
 mod rollouts;
 mod scan;
@@ -37,6 +38,7 @@ const WITH_AGENTS: Steps = steps![
     agent::first_report,
     moves::lost_seed,
     rollouts::reboots,
+    quota::full_of_objects,
     restore::lost_quorum,
     restore::from_backup,
     restore::everything_lost,

@@ -83,6 +83,28 @@ pub fn is_healthy(site: &Site) -> Result<()> {
     application_works(site)
 }
 
+/// Checks that the pod check runs, and has not blamed a Node within the lifetime of events.
+pub fn no_pod_was_blamed(site: &Site) -> Result<()> {
+    site.awaits(
+        r#"{.status.conditions[?(@.type=="PodsWorking")].status}"#,
+        "True",
+    )?;
+    let reasons = [
+        "PodsCannotStart",
+        "PodsCutOff",
+        "ServicesUnreachable",
+        "NamesUnresolved",
+    ];
+    let events = site.run("kubectl -n clusters get events")?;
+    let blamed = Vec::from_iter(
+        events
+            .lines()
+            .filter(|event| reasons.iter().any(|reason| event.contains(reason))),
+    );
+    ensure!(blamed.is_empty(), "{blamed:#?}");
+    Ok(())
+}
+
 /// The IDs of etcd's members.
 pub fn members(site: &Site) -> Result<String> {
     site.run(
