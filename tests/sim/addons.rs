@@ -120,6 +120,65 @@ fn only_an_edit_changes_an_addon() {
 }
 
 #[test]
+fn deleted_objects_of_a_built_in_addon_return() {
+    with_cluster(async |user| {
+        let ids = [
+            Id::new("DaemonSet", "kube-system", "flannel"),
+            Id::new("Service", "kube-system", "metrics-server"),
+        ];
+        for id in &ids {
+            user.world().workload().store.delete(id).unwrap();
+        }
+        user.waits(360).await;
+        for id in &ids {
+            assert!(
+                user.world().workload().store.get(id).is_some(),
+                "{}",
+                user.said()
+            );
+        }
+        assert_eq!(user.finds().await, [""; 0]);
+    });
+}
+
+#[test]
+fn a_built_in_addon_leaves_another_installation_alone() {
+    with_user(async |user| {
+        init(user, "--virtual-ip 198.18.0.10 --without metrics-server").await;
+        user.succeeds(&format!("{UP} --recipient KEY")).await;
+        let (theirs, ours) = (
+            Id::new("Service", "kube-system", "metrics-server"),
+            Id::new("Deployment", "kube-system", "metrics-server"),
+        );
+        user.put(
+            &theirs,
+            json!({"apiVersion": "v1", "spec": {"selector": {"chart": "theirs"}}}),
+        );
+        let stored = |user: &User, id| {
+            user.world()
+                .workload()
+                .store
+                .get(id)
+                .map(|object| object.json())
+        };
+        let before = stored(user, &theirs);
+        user.edit("  addons:\n  - {name: metrics, disabled: true}\n", "");
+        user.succeeds(UP).await;
+        user.waits(120).await;
+        assert_eq!((stored(user, &theirs), stored(user, &ours)), (before, None));
+        assert_says(
+            &user.looks().await["findings"].to_string(),
+            &["belongs to another installation"],
+        );
+
+        user.world().workload().store.delete(&theirs);
+        user.waits(150).await;
+        assert!(stored(user, &ours).is_some());
+        assert_eq!(user.finds().await, [""; 0]);
+    });
+}
+
+#[test]
 fn an_optional_addon_that_is_refused_holds_up_no_founding_or_rollout() {
     with_user(async |user| {
         user.init().await;

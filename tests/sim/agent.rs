@@ -7,6 +7,7 @@ use bytes::Bytes;
 use jiff::Timestamp;
 use seedbed::agent::{Settings, check_change, read_once, rolled_back, untried};
 use seedbed::domain::KubeVersion;
+use seedbed::machine::quota::{self, QuotaOrder};
 use seedbed::machine::{
     AGENT_MANIFEST, BOOTSTRAP_KUBECONFIG, Change, KUBELET_FILES, MachinePod, MachineReport,
     Overwrites, Overwritten, Refusal, ReportedFile, RestartProgress, main_image, seen_folders,

@@ -1,11 +1,13 @@
 //! Ordinary days of `init`'s cluster. `tests/golden/days` has what `seedbed status` says on each of them.
 
 use regex::Regex;
+use seedbed::machine::MachinePod;
 use serde_json::Value;
 
 use crate::golden::check_text;
 use crate::incident::Incident::{self, *};
-use crate::user::{UP, User, assert_says, with_cluster};
+use crate::own_seed::LOCK_OUT;
+use crate::user::{Answers, UP, User, assert_says, with_cluster, with_user};
 
 /// What happens, and the reason of the one finding.
 pub type Day = (&'static [Incident], &'static str);
@@ -17,6 +19,7 @@ pub const MACHINES: &[Day] = &[
     (&[HungAgent(1)], "AgentDown"),
     (&[DeletedNode(3)], "NodeMissing"),
     (&[DeletedNode(4)], "NodeMissing"),
+    (&[NoForwarding(4)], "PodsCutOff"),
     (&[FullDisk(1)], "DiskFull"),
     (&[DamagedDatabase(2)], "MemberDamaged"),
     (&[HungAgent(3), DamagedDatabase(3)], "AgentDown"),
@@ -77,11 +80,13 @@ fn said_by(user: &User, command: &str) -> String {
 fn check_incidents(name: &str, incidents: &[Day]) {
     with_cluster(async |user| {
         let mut transcript = String::new();
+        // Until the pod check runs.
+        user.waits(120).await;
         for (incidents, reason) in incidents {
             incidents.iter().for_each(|it| it.strike(&mut user.world()));
             user.waits(1).await;
-            // Only the operator looks at the scheduler.
-            if *reason == "ControllerDown" {
+            // Only the operator looks at the scheduler and at pods.
+            if ["ControllerDown", "PodsCutOff"].contains(reason) {
                 user.waits(30).await;
             } else {
                 user.looks_critically().await;
@@ -123,6 +128,78 @@ fn the_advice_leads_from_a_lost_quorum_to_a_restore() {
         transcript += &said_by(user, "restore");
         check_text("days/restore", &as_typed(user, &transcript));
         user.follows_advice().await;
+    });
+}
+
+#[test]
+fn a_restore_ends_beside_a_sick_worker_and_names_it() {
+    with_cluster(async |user| {
+        StoppedKubelet(4).strike(&mut user.world());
+        user.waits(120).await;
+        LostQuorum(1).strike(&mut user.world());
+        user.succeeds("restore -f FILE --state STATE").await;
+        assert_says(&said_by(user, "restore"), &["Not back yet", "cp-4"]);
+        assert!(!user.servers.has_restore_lock());
+        user.follows_advice().await;
+    });
+}
+
+#[test]
+fn the_last_good_file_brings_back_an_operator_that_a_change_has_stopped() {
+    with_cluster(async |user| {
+        let good = user.sets(&format!(
+            "apiServer: {{extraArgs: [{{name: api-audiences, value: {LOCK_OUT}}}]}}"
+        ));
+        user.interrupts(UP, "apply the manifest").await;
+        user.waits(300).await;
+        assert_eq!(user.finds().await, ["OperatorDown"]);
+        user.save(&good);
+        user.follows_advice().await;
+        assert_says(&user.said(), &["this command does its work"]);
+        assert!(!user.world().locks_out_operator() && !user.world().has_stand_in);
+    });
+}
+
+#[test]
+fn up_asks_before_it_restarts_an_only_server() {
+    with_user(async |user| {
+        let manifest = user.succeeds("init 198.18.0.11 --recipient KEY").await;
+        user.save(&manifest);
+        user.succeeds(&format!("{UP} --recipient KEY")).await;
+        let has = |user: &User, flag: &str| {
+            let manifest = user.world().machines["cp-1"]
+                .disk
+                .read(&MachinePod::ApiServer.manifest());
+            String::from_utf8(manifest.unwrap()).unwrap().contains(flag)
+        };
+        user.adds_an_argument();
+        for answers in [Answers::No, Answers::Nobody] {
+            let (has_worked, output) = user.tries(UP, answers).await;
+            assert!(!has_worked && !has(user, "event-ttl"), "{output}");
+            assert_says(&output, &["add --yes"]);
+        }
+        let (has_worked, output) = user.tries(UP, Answers::Yes).await;
+        assert!(has_worked && has(user, "event-ttl=2h"), "{output}");
+        user.edit("value: 2h", "value: 3h");
+        let (has_worked, output) = user.tries(&format!("{UP} --yes"), Answers::Nobody).await;
+        assert!(has_worked && has(user, "event-ttl=3h"), "{output}");
+    });
+}
+
+#[test]
+fn a_member_is_not_replaced_while_its_peers_disagree() {
+    with_cluster(async |user| {
+        let members = |user: &User| {
+            Vec::from_iter(user.world().etcd().members.iter().map(|member| member.id))
+        };
+        let before = members(user);
+        user.world().etcd().diverged = Some(before[0]);
+        DamagedDatabase(2).strike(&mut user.world());
+        user.waits(600).await;
+        assert_eq!(members(user), before);
+        user.world().etcd().diverged = None;
+        user.follows_advice().await;
+        assert_ne!(members(user), before);
     });
 }
 

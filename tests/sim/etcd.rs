@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
 use seedbed::domain::{Access, AccessCall, AccessQuestion, ClusterId, MemberId, client_url};
 use seedbed::etcd::{Asked, EtcdApi, EtcdError, EtcdErrorClass, MemberEndpoint, Space, Verified};
+use seedbed::machine::MachinePod;
 use seedbed::membership::{Alarm, AlarmKind, Answer, ListedMember, quorum};
 
 use crate::etcd_access::AuthStore;
@@ -15,6 +16,8 @@ use crate::machine::{Machine, address_in};
 use crate::network::handshake;
 use crate::transcript::Entry;
 use crate::world::{Shared, World};
+
+const DEFAULT_QUOTA: u64 = 2 << 30;
 
 type Machines = BTreeMap<String, Machine>;
 
@@ -28,8 +31,12 @@ pub struct Etcd {
     pub auth: AuthStore,
     /// The member whose data is damaged.
     pub corrupt: Option<MemberId>,
+    /// The same before any member has noticed it.
+    pub diverged: Option<MemberId>,
     /// History has filled its quota, until it is defragmented.
     is_bloated: bool,
+    /// The size of its live data.
+    used_bytes: u64,
     /// The alarm NOSPACE.
     pub is_full: bool,
     /// All changes of members fail with this message.
@@ -50,7 +57,9 @@ impl Etcd {
             revision: 100,
             auth: AuthStore::default(),
             corrupt: None,
+            diverged: None,
             is_bloated: false,
+            used_bytes: 1 << 20,
             is_full: false,
             refuses: None,
             formed: false,
@@ -124,6 +133,10 @@ impl Etcd {
 
     pub fn fill_with_history(&mut self) {
         (self.is_bloated, self.is_full) = (true, true);
+    }
+
+    pub fn fill_with_objects(&mut self) {
+        (self.used_bytes, self.is_full) = (DEFAULT_QUOTA, true);
     }
 
     /// Restores a snapshot on the machines of all members, with a new token. The cluster and its members get new IDs, and the
@@ -428,15 +441,21 @@ impl EtcdApi for Clients {
 
     fn space<'a>(&'a self, member: &'a MemberEndpoint) -> Asked<'a, Space> {
         self.call(member, |world, reached| {
-            let (etcd, quota_bytes) = (&world.etcds[&reached.founding], 2 << 30);
+            let (etcd, disk) = (
+                &world.etcds[&reached.founding],
+                &world.machines[&reached.machine].disk,
+            );
+            let quota = disk.value(&MachinePod::Etcd.manifest(), "--quota-backend-bytes=");
             Ok(Space {
                 file_bytes: if etcd.is_bloated {
-                    quota_bytes
+                    DEFAULT_QUOTA
                 } else {
-                    1 << 20
+                    etcd.used_bytes
                 },
-                used_bytes: 1 << 20,
-                quota_bytes,
+                used_bytes: etcd.used_bytes,
+                quota_bytes: quota
+                    .and_then(|bytes| bytes.parse().ok())
+                    .unwrap_or(DEFAULT_QUOTA),
                 revision: etcd.revision,
             })
         })
@@ -444,7 +463,8 @@ impl EtcdApi for Clients {
 
     fn hash<'a>(&'a self, member: &'a MemberEndpoint, _: i64) -> Asked<'a, (u32, i64)> {
         self.call(member, |world, reached| {
-            let is_corrupt = world.etcds[&reached.founding].corrupt == Some(reached.member.id);
+            let etcd = &world.etcds[&reached.founding];
+            let is_corrupt = etcd.corrupt.or(etcd.diverged) == Some(reached.member.id);
             Ok((is_corrupt.into(), 0))
         })
     }

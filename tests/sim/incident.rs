@@ -20,6 +20,9 @@ pub enum Incident {
     DeletedNode(u8),
     DamagedDatabase(u8),
     FullDisk(u8),
+    NoForwarding(u8),
+    /// All servers but this one lose their power.
+    LostQuorum(u8),
     FullOfHistory,
     DeadWebhook,
     DeletedOperator,
@@ -49,6 +52,12 @@ impl Incident {
             Self::HungAgent(at) => on(at, |it| it.agent.as_mut().unwrap().is_stopped = true),
             Self::DamagedDatabase(at) => on(at, |it| it.etcd_fault = Some(MemberFault::Damaged)),
             Self::FullDisk(at) => on(at, |it| it.etcd_fault = Some(MemberFault::DiskFull)),
+            Self::NoForwarding(at) => on(at, |machine| machine.is_forwarding_off = true),
+            Self::LostQuorum(survivor) => {
+                for at in (1..=3).filter(|at| *at != survivor) {
+                    on(at, |machine| machine.is_on = false);
+                }
+            }
             Self::DeletedNode(at) => drop(world.workload().delete_node(&format!("cp-{at}"))),
             Self::CutOff(at) => on(at, |machine| machine.is_cut_off = true),
             Self::DeadEndpoint => world.is_endpoint_down = true,
@@ -114,15 +123,34 @@ pub fn faults(world: &mut World) -> Vec<String> {
 }
 
 impl User {
-    /// Does what the first finding advises until the cluster is healthy. Fails if `status` says so too early, or never.
+    /// Does what the first finding advises until the cluster is healthy. Fails if `status` says so too early or never, or if it
+    /// advises a repair again although nothing has changed since the last one.
     pub async fn follows_advice(&mut self) {
         let end = self.world().clock.now() + SignedDuration::from_mins(45);
+        let mut followed = Vec::new();
         while self.world().clock.now() < end {
             let status = self.looks_critically().await;
             let finding = &status["findings"][0];
             match finding["severity"].as_str() {
                 _ if status["health"] == "Healthy" => return,
-                Some("Critical" | "Warning") => self.follows(finding).await,
+                Some("Critical" | "Warning") => {
+                    let command = finding["command"].as_str().unwrap_or_default();
+                    let advice = (
+                        finding["message"].clone(),
+                        command.to_owned(),
+                        faults(&mut self.world()),
+                    );
+                    let is_repair = ["seedbed up", "seedbed re", "seedbed status -f"]
+                        .iter()
+                        .any(|start| command.starts_with(start));
+                    assert!(
+                        !is_repair || !followed.contains(&advice),
+                        "{}\nthe advice goes in a circle: {advice:?}",
+                        self.said()
+                    );
+                    followed.push(advice);
+                    self.follows(finding).await;
+                }
                 _ => {}
             }
             self.waits(20).await;
@@ -170,6 +198,9 @@ impl User {
                 ("MachineDown", Some(machine)) => machine.is_on = true,
                 ("Unreachable", _) => world.machines.values_mut().for_each(|it| it.is_on = true),
                 ("DiskFull", Some(machine)) => machine.etcd_fault = None,
+                ("PodsCutOff", Some(machine)) => {
+                    machine.is_forwarding_off &= !command.ends_with("ip_forward=1")
+                }
                 ("EndpointDown", _) => world.is_endpoint_down = false,
                 ("ControllerDown", _) => world.is_scheduler_down = false,
                 ("WebhookDown", _) => patch_webhook(world, command),

@@ -34,6 +34,7 @@ pub struct Machine {
     /// Why its etcd does not start, as its agent knows.
     pub etcd_fault: Option<MemberFault>,
     pub is_kubelet_stopped: bool,
+    pub is_forwarding_off: bool,
     /// What its member had when it left the quorum. `None`: it is up to date.
     pub old_data: Option<Arc<Data>>,
     /// Its API server ends at its start.
@@ -287,6 +288,7 @@ impl Machine {
             booted_at: now,
             is_on: true,
             is_cut_off: false,
+            is_forwarding_off: false,
             is_etcd_stopped: false,
             etcd_fault: None,
             is_kubelet_stopped: false,

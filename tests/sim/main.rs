@@ -38,6 +38,7 @@ mod machine;
 mod network;
 mod network_plugin;
 mod own_seed;
+mod pod_check;
 mod restores;
 mod reviews;
 mod rotation;

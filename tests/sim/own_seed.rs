@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::Method;
 use jiff::{SignedDuration, Timestamp};
+use seedbed::machine::MachinePod;
 use seedbed::machine::virtual_ip::FORWARDER;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -18,6 +19,8 @@ use crate::workload::Workload;
 use crate::world::World;
 
 pub const VIRTUAL_IP: &str = "198.18.0.10";
+/// Stands for a setting of the API servers with which the operator's pod cannot run, and that no agent has caught.
+pub const LOCK_OUT: &str = "locks-out-the-operator";
 const UNREACHABLE: &str = "node.kubernetes.io/unreachable";
 /// How long a Node stays Ready without a heartbeat.
 const GRACE: SignedDuration = SignedDuration::from_secs(50);
@@ -138,11 +141,22 @@ impl World {
             .operators_store()
             .get(&of_operator("Deployment"))
             .is_some()
+            && !self.locks_out_operator()
             && (!self.is_own_seed || (has_api && !self.has_dead_webhook()));
+        let leads = leads || (self.has_stand_in && has_api);
         if leads {
             self.renew_operator(15);
         }
         leads
+    }
+
+    /// Whether all API servers have [`LOCK_OUT`].
+    pub fn locks_out_operator(&self) -> bool {
+        let manifests = self
+            .machines
+            .values()
+            .filter_map(|machine| machine.disk.text(&MachinePod::ApiServer.manifest()));
+        self.is_own_seed && manifests.filter(|text| text.contains(LOCK_OUT)).count() == 3
     }
 
     /// The cluster in which the operator runs.
@@ -176,6 +190,7 @@ impl World {
         self.workload().publish_front_proxy(&front_proxy, now);
         self.workload().run_deployments(now);
         self.run_nodes();
+        self.run_pod_check();
         self.renew(
             &Id::new("Lease", "kube-system", "kube-controller-manager"),
             15,

@@ -11,6 +11,7 @@ use crate::incident::Incident::{self, *};
 use crate::incident::faults;
 use crate::kstatus::{Verdict, verdict};
 use crate::status_rules::health as argo_cd;
+use crate::store::Id;
 use crate::user::{User, assert_says, with_seed};
 
 /// The operator looks every 55 seconds, and a check has to fail for another 20.
@@ -32,6 +33,13 @@ fn without_agents(manifest: String) -> String {
         "version": spec["version"], "replicas": 3, "machines": spec["machines"], "endpoint": {"host": "api.prod.example.net"},
     });
     object.to_string()
+}
+
+fn restore_from_survivors() -> Value {
+    json!({
+        "apiVersion": "seedbed.dev/v1alpha1", "kind": "EtcdRestore", "metadata": {"name": "prod"},
+        "spec": {"clusterRef": {"kind": "ControlPlane", "name": "prod"}, "source": {"survivors": {}}, "lostMachines": ["cp-2", "cp-3"]},
+    })
 }
 
 impl User {
@@ -139,6 +147,7 @@ impl User {
                     machine.is_cut_off,
                     machine.is_kubelet_stopped,
                 ) = (true, false, false);
+                machine.is_forwarding_off = false;
                 (machine.etcd_fault, machine.is_registered) = (None, has_node);
                 machine
                     .agent
@@ -172,6 +181,84 @@ fn a_broken_machine_is_in_the_object() {
 #[test]
 fn what_stops_the_cluster_is_in_the_object() {
     check_days("cluster", days::CLUSTER);
+}
+
+#[test]
+fn a_full_etcd_is_relieved_while_a_member_is_down_and_gets_a_larger_quota() {
+    with_seed(identity, async |user| {
+        user.boots().await;
+        for incident in [PowerCut(3), FullOfHistory] {
+            incident.strike(&mut user.world());
+        }
+        user.waits(NOTICED).await;
+        assert!(user.world().takes_writes(), "{}", user.said());
+        user.repairs().await;
+
+        user.world().etcd().fill_with_objects();
+        user.waits(2 * NOTICED).await;
+        assert!(!user.world().takes_writes());
+        assert_says(
+            &user.first_finding().to_string(),
+            &["raise quota-backend-bytes"],
+        );
+        user.sets("etcd: {extraArgs: [{name: quota-backend-bytes, value: '4294967296'}]}");
+        user.applies().await;
+        user.waits_until("Healthy", 900).await;
+        assert_eq!(user.said().matches("raises etcd's quota").count(), 3);
+    });
+}
+
+#[test]
+fn after_a_restore_the_addons_are_those_of_the_spec() {
+    with_seed(identity, async |user| {
+        user.boots().await;
+        let id = Id::new("DaemonSet", "kube-system", "flannel");
+        let mut earlier = user.world().workload().store.get(&id).unwrap().json();
+        earlier["spec"]["template"]["spec"]["containers"][0]["image"] = "flannel:old".into();
+        user.put(&id, earlier);
+        LostQuorum(1).strike(&mut user.world());
+        let mut restore = restore_from_survivors();
+        restore["metadata"]["name"] = "rescue".into();
+        user.save(&restore.to_string());
+        user.applies().await;
+        user.waits(NOTICED).await;
+        user.script(&["approve rescue"]).await;
+        user.waits(NOTICED).await;
+        user.repairs().await;
+        let restored = user.world().workload().store.get(&id).unwrap().json();
+        assert!(
+            !restored.to_string().contains("flannel:old"),
+            "{}",
+            user.said()
+        );
+    });
+}
+
+#[test]
+fn a_new_setting_that_cannot_work_reaches_no_machine() {
+    with_seed(identity, async |user| {
+        user.boots().await;
+        let before = user.status("ControlPlane", "/machines/0");
+        user.sets("apiServer: {extraArgs: [{name: audit-log-path, value: '-'}]}");
+        user.applies().await;
+        user.waits_until("Stalled", NOTICED).await;
+        assert_says(
+            &user.first_finding().to_string(),
+            &["without audit-policy-file"],
+        );
+        assert_eq!(user.status("ControlPlane", "/machines/0"), before);
+
+        let refused = user.sets("ignoreChecks: [FlagCombinations]");
+        user.applies().await;
+        user.waits_until("RollingOut", NOTICED).await;
+        user.waits_until("Healthy", 300).await;
+        // A cluster that runs with the setting, as after a move, does not stall.
+        user.script(&["delete Secret prod.controlplane-spec"]).await;
+        user.save(&refused);
+        user.applies().await;
+        user.waits(NOTICED).await;
+        assert_eq!(user.finds().await, [""; 0]);
+    });
 }
 
 #[test]
@@ -276,11 +363,7 @@ fn unreachable_is_not_down() {
             user.condition("EtcdCluster", "QuorumHealthy"),
             "True AsDesired"
         );
-        let restore = json!({
-            "apiVersion": "seedbed.dev/v1alpha1", "kind": "EtcdRestore", "metadata": {"name": "prod"},
-            "spec": {"clusterRef": {"kind": "ControlPlane", "name": "prod"}, "source": {"survivors": {}}, "lostMachines": ["cp-2", "cp-3"]},
-        });
-        user.save(&restore.to_string());
+        user.save(&restore_from_survivors().to_string());
         user.applies().await;
         user.waits(30).await;
         let status = user.status("EtcdRestore", "");

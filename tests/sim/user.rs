@@ -8,13 +8,15 @@ use std::time::Duration;
 use age::secrecy::ExposeSecret;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use futures::future::BoxFuture;
 use seedbed::cli::run_in;
 use seedbed::context::transport::{SshOptions, Transport};
-use seedbed::context::{Connector, Context, Reporter};
+use seedbed::context::{Connector, Context, OperatorError, Reporter, StandIn};
 use seedbed::controllers::Dialer;
 use seedbed::domain::HostPort;
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use tokio_util::sync::CancellationToken;
 
 use crate::command::carry_out;
 use crate::network::{admin_client, client_at};
@@ -127,6 +129,20 @@ impl Connector for Laptop {
 
     fn dialer(&self) -> &dyn Dialer {
         &self.world
+    }
+
+    fn stand_in(
+        &self,
+        stand_in: StandIn,
+        stop: CancellationToken,
+    ) -> BoxFuture<'_, Result<(), OperatorError>> {
+        Box::pin(async move {
+            stand_in.leadership.set(Some(Duration::MAX));
+            self.world.lock().has_stand_in = true;
+            stop.cancelled().await;
+            self.world.lock().has_stand_in = false;
+            Ok(())
+        })
     }
 }
 

@@ -1,5 +1,5 @@
 //! Random sequences of commands, edits and incidents on `init`'s cluster, while an application writes. Following the advice has to end
-//! healthy, "healthy" is never false, and a write is only lost if the plan of a restore has said so.
+//! healthy without going in a circle, "healthy" is never false, and a write is only lost if the plan of a restore has said so.
 //!
 //! `WALKS="7 8"` runs the sequences with those seeds instead of the usual ones.
 
@@ -14,6 +14,8 @@ use crate::store::Id;
 use crate::user::{UP, User, with_cluster};
 
 const ROUNDS: usize = 5;
+/// How many strike before the user acts.
+const FAULTS: usize = 2;
 
 struct Walk<'a> {
     user: &'a mut User,
@@ -46,7 +48,7 @@ fn walk(seed: u64) {
         for _ in 0..ROUNDS {
             walk.plan_a_change().await;
             walk.check_writes();
-            for _ in 0..walk.random.random_range(1..=2) {
+            for _ in 0..FAULTS {
                 walk.pass_time().await;
                 let incident = walk.incident();
                 walk.user.terminal.say("incident", &format!("{incident:?}"));
@@ -70,7 +72,7 @@ impl Walk<'_> {
             self.random.random_range(1..=4),
         );
         let all = [
-            PowerCut(server),
+            LostQuorum(server),
             PowerCut(server),
             PowerCut(any),
             StoppedKubelet(any),

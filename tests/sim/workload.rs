@@ -12,6 +12,7 @@ use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
 use seedbed::objects::names;
 use seedbed::tokens::NODE_POOL_GROUP;
 use seedbed::tokens::request::{CLIENT_SIGNER, NODES};
+use seedbed_core::workload::pod_check;
 use serde_json::{Value, json};
 
 use crate::api::{Failure, Request, Response, respond};
@@ -23,6 +24,9 @@ const TOKEN_PREFIX: &str = "bootstrap-token-";
 
 /// On a pod that a PodDisruptionBudget protects: what the API server says instead of evicting it.
 const BUDGET: &str = "sim/budget";
+
+/// On a pod: what it has printed.
+pub const LOG: &str = "sim/log";
 
 /// On a pod that pulls an image: the program in it.
 const PULLS: &str = "seedbed.dev/pulls-image-of";
@@ -52,7 +56,13 @@ impl Workload {
         now: Timestamp,
         log: &mut Log,
     ) -> Result<Response, Failure> {
-        if !request.writes() {
+        if request.subresource.as_deref() == Some("log") {
+            let pod = self.store.get(&request.id).unwrap();
+            return Ok(respond(
+                200,
+                pod.annotation(LOG).unwrap_or_default().to_owned(),
+            ));
+        } else if !request.writes() {
             return request.read(&mut self.store);
         }
         if let Some(answer) = request.delete_collection(&mut self.store) {
@@ -305,6 +315,7 @@ fn tell(request: &Request, change: &Change, log: &mut Log) {
                 None => format!("notes on Node {name}: {labels}"),
             }
         }
+        _ if object.label(pod_check::LABEL).is_some() => return,
         "Pod" => match (object.label(PULLS), object.text("/spec/nodeName")) {
             (Some(_), _) if is_deleted => return,
             (Some(program), Some(node)) => {

@@ -30,6 +30,8 @@ pub struct World {
     pub agents_take: Duration,
     /// The API servers on the machines serve the objects of the seed, too.
     pub is_own_seed: bool,
+    /// A command runs the controllers. The simulation runs them for it.
+    pub has_stand_in: bool,
     /// Admission refuses to change objects with this name.
     pub denied_name: Option<&'static str>,
     /// A restore has just replaced the data.
@@ -75,6 +77,7 @@ impl World {
             workloads: BTreeMap::new(),
             agents_take: Duration::ZERO,
             is_own_seed: false,
+            has_stand_in: false,
             denied_name: None,
             has_gone_back: false,
             secret_writes_left: None,

@@ -63,6 +63,7 @@ pub fn report(world: &World, machine: &Machine, query: Option<&str>, now: Timest
     report["host"] = json!(HostReport {
         api_server_version,
         kubelet_down: machine.is_kubelet_stopped,
+        ipv4_forwarding_off: machine.is_forwarding_off,
         reach: trials.map(|at| reach(world, machine, at)).max(),
         keys: keys.unwrap_or_default().steps,
         ..host.unwrap_or_default()

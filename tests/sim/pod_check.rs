@@ -1,0 +1,78 @@
+//! The pods of the pod check. A probe fails to reach its peers if either machine forwards no packets.
+
+use seedbed_core::workload::pod_check::{ANNOTATION_PEERS, LABEL, NAME, NAMESPACE, START};
+use serde_json::json;
+
+use crate::store::Id;
+use crate::workload::LOG;
+use crate::world::World;
+
+impl World {
+    /// Does what the DaemonSet's controller, the kubelets and the probes do.
+    pub fn run_pod_check(&mut self) {
+        let (now, store) = (
+            self.clock.now(),
+            &mut self.workloads.get_mut("prod").unwrap().store,
+        );
+        let Some(set) = store.get(&Id::new("DaemonSet", NAMESPACE, NAME)) else {
+            return;
+        };
+        let address = |node: &str| format!("10.244.{}.2", &node[3..]);
+        let cut_off = self
+            .machines
+            .iter()
+            .filter(|(_, machine)| machine.is_forwarding_off || !machine.is_on);
+        let cut_off = Vec::from_iter(cut_off.map(|(name, _)| address(name)));
+        for (name, machine) in &self.machines {
+            let id = Id::new("Pod", NAMESPACE, &format!("{NAME}-{name}"));
+            let Some(node) = store.get(&Id::new("Node", "", name)) else {
+                store.delete(&id);
+                continue;
+            };
+            let stored = store.get(&id);
+            let mut pod = stored
+                .as_ref()
+                .map_or_else(|| set["spec"]["template"].clone(), |pod| pod.json());
+            if machine.is_on && !machine.is_kubelet_stopped {
+                let peers = stored
+                    .as_ref()
+                    .and_then(|pod| pod.annotation(ANNOTATION_PEERS));
+                let mut failed = Vec::from_iter(peers.unwrap_or_default().split_whitespace());
+                failed.retain(|peer| {
+                    machine.is_forwarding_off || cut_off.iter().any(|other| other == peer)
+                });
+                let is_ready = if failed.is_empty() { "True" } else { "False" };
+                let started = pod["metadata"]["creationTimestamp"]
+                    .as_str()
+                    .map_or(now.to_string(), str::to_owned);
+                pod["metadata"]["annotations"][LOG] = json!({"peers": failed}).to_string().into();
+                pod["spec"]["nodeName"] = name.as_str().into();
+                pod["status"] = json!({
+                    "phase": "Running", "hostIP": machine.address, "podIP": address(name),
+                    "conditions": [{"type": "Ready", "status": is_ready}, {"type": "ContainersReady", "status": is_ready}],
+                    "containerStatuses": [{"name": "check", "image": "", "imageID": "", "ready": failed.is_empty(), "restartCount": 0,
+                        "state": {"running": {"startedAt": started}}}],
+                });
+            } else if stored.is_none() {
+                continue;
+            } else if node["status"]["conditions"][0]["status"] != "True" {
+                pod["status"]["conditions"][0]["status"] = "False".into();
+            }
+            (pod["apiVersion"], pod["kind"]) = ("v1".into(), "Pod".into());
+            store.put(&id, pod, now);
+        }
+        for pod in Vec::from_iter(
+            store
+                .all("Pod")
+                .filter(|pod| pod.label(LABEL) == Some(START))
+                .cloned(),
+        ) {
+            let machine = self.machines.get(pod.text("/spec/nodeName").unwrap());
+            if machine.is_some_and(|machine| machine.is_on && !machine.is_kubelet_stopped) {
+                let mut ended = pod.json();
+                ended["status"] = json!({"phase": "Succeeded"});
+                store.put(&pod.id, ended, now);
+            }
+        }
+    }
+}
