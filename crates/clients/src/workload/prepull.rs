@@ -15,7 +15,7 @@ use seedbed_core::machine::MachinePod;
 use super::client::{CALL_DEADLINE, post_params};
 use crate::kube_ext::call::{CallError, within};
 use crate::kube_ext::delete::delete;
-use crate::kube_ext::read::list;
+use crate::kube_ext::read::{get_opt, list};
 
 /// The image that a pod was made for. Its own image may differ, because admission may rewrite it.
 const ANNOTATION_IMAGE: &str = "seedbed.dev/image";
@@ -76,9 +76,13 @@ async fn pull(api: &Api<Pod>, wanted: &Pull<'_>, retries: bool) -> Result<Pulled
         let why = "has a pod in kube-system that cannot be read, with the label";
         return Ok(Pulled::Waits(format!("{machine} {why} {LABEL_PROGRAM}")));
     }
+    let image = match wanted.image {
+        Some(image) if runs(api, &format!("{program}-{machine}"), image).await? => None,
+        other => other,
+    };
     let is_for_it = |found: &Pod| {
         let made_for = found.annotations().get(ANNOTATION_IMAGE);
-        made_for.is_some_and(|made_for| wanted.image == Some(made_for.as_str()))
+        made_for.is_some_and(|made_for| image == Some(made_for.as_str()))
     };
     let (mut pulling, others): (Vec<Pod>, Vec<Pod>) = found.items.into_iter().partition(is_for_it);
     let kept = pulling.pop();
@@ -86,7 +90,7 @@ async fn pull(api: &Api<Pod>, wanted: &Pull<'_>, retries: bool) -> Result<Pulled
     for other in others.into_iter().chain(pulling) {
         delete(api, &other, CALL_DEADLINE).await?;
     }
-    let Some(image) = wanted.image else {
+    let Some(image) = image else {
         return Ok(Pulled::Done(None));
     };
     let pulls = format!("{machine} pulls {image}");
@@ -109,6 +113,19 @@ async fn pull(api: &Api<Pod>, wanted: &Pull<'_>, retries: bool) -> Result<Pulled
         Ok(false) => Pulled::Waits(waits),
         Err(why) => Pulled::Waits(format!("{pulls}: {why}")),
     })
+}
+
+/// Whether a static pod runs this image already. A pod that pulls it has to pass admission, which may be what the change repairs.
+async fn runs(api: &Api<Pod>, mirror: &str, image: &str) -> Result<bool, CallError> {
+    let found = within(CALL_DEADLINE, get_opt(api, mirror)).await?;
+    Ok(found.is_some_and(|pod| {
+        let mut containers = pod.spec.iter().flat_map(|spec| &spec.containers);
+        let is_running = pod
+            .status
+            .as_ref()
+            .is_some_and(|status| status.phase.as_deref() == Some("Running"));
+        is_running && containers.any(|container| container.image.as_deref() == Some(image))
+    }))
 }
 
 /// A pod that needs neither a scheduler nor a pod network, and that tolerates all taints.
