@@ -1,7 +1,7 @@
 //! What the status says about `spec.addons`. Pure.
 
 use seedbed_core::builtin;
-use seedbed_core::conditions::{ADDONS_APPLIED, Conditions, RECONCILING, Reason, State};
+use seedbed_core::conditions::{ADDONS_APPLIED, Conditions, RECONCILING, Reason, STALLED, State};
 use seedbed_core::crd::{Addon, AddonStatus, ControlPlane};
 
 /// The message of an addon with which nothing is wrong so far.
@@ -36,7 +36,9 @@ pub fn set_conditions(conditions: &mut Conditions, object: &ControlPlane, rows: 
     let is_awaited =
         |row: &&AddonStatus| awaits_turn(row) || !builtin::is_optional(&object.spec, &row.name);
     let (reason, text) = summary(rows.iter().filter(is_awaited));
-    if !text.is_empty() && conditions.state(RECONCILING) == Some(State::False) {
+    // Beside `Stalled`, kstatus would go by whichever comes first.
+    let is_stalled = conditions.state(STALLED) == Some(State::True);
+    if !text.is_empty() && !is_stalled && conditions.state(RECONCILING) == Some(State::False) {
         conditions.set(RECONCILING, true, reason, text);
     }
     if !rows.is_empty() {
