@@ -19,6 +19,30 @@ fn server_of_kubeconfig(user: &User) -> String {
 }
 
 #[test]
+fn a_script_cannot_move_a_cluster_onto_other_servers() {
+    with_cluster(async |user| {
+        let before = generation(user);
+        for (old, new) in [(1, 5), (2, 6), (3, 7)] {
+            user.edit(&format!("name: cp-{old}"), &format!("name: cp-{new}"));
+            user.edit(
+                &format!("address: 198.18.0.1{old}"),
+                &format!("address: 198.18.0.1{new}"),
+            );
+        }
+        for (line, answers) in [
+            (UP.to_owned(), Answers::Nobody),
+            (format!("{UP} --yes"), Answers::Yes),
+        ] {
+            let (has_worked, output) = user.tries(&line, answers).await;
+            assert!(!has_worked && generation(user) == before, "{output}");
+            assert_says(&output, &["keeps none of the servers of prod"]);
+        }
+        let (_, output) = user.tries(UP, Answers::No).await;
+        assert_says(&output, &["question: Apply this"]);
+    });
+}
+
+#[test]
 fn a_colleagues_stale_file_is_shown_and_needs_a_yes() {
     with_cluster(async |user| {
         const THEIRS: &str = "up -f OLD --state OTHER";

@@ -333,6 +333,14 @@ impl Up<'_> {
     /// Asks if the review has marks, and then notes who may open the keys.
     fn approve(&self, review: &Review, stored: Option<&crd::ControlPlane>) -> Result<()> {
         let Self { site, request, .. } = self;
+        let is_asked = site.context.reporter.is_attended() && !request.has_agreed;
+        if !review.machines.replaced.is_empty() && !is_asked {
+            return Err(format!(
+                "nothing was changed: the manifest keeps none of the servers of {}, so it may be another cluster's. To move the cluster, \
+                 replace its servers in two steps, or run this in a terminal without --yes",
+                site.name()
+            ).into());
+        }
         if let Some(question) = review.question(site.name()) {
             site.context
                 .confirm_if_attended(&question, request.has_agreed)?;

@@ -18,7 +18,7 @@ pub(crate) struct Machines {
     spares: BTreeSet<String>,
     pub removed: BTreeSet<String>,
     /// The control planes that keep none of their servers.
-    replaced: Vec<String>,
+    pub replaced: Vec<String>,
     /// The endpoints that lose their virtual IP because of an annotation, which may be left from an earlier change.
     released: Vec<String>,
 }
