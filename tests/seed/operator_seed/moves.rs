@@ -442,14 +442,21 @@ fn a_cluster_that_manages_itself_is_taken_over_while_it_is_down_and_given_back()
         api.process.kill()?;
         etcd.process.kill()?;
         user.kubeconfig = seed;
-        let mut rescue =
-            user.seedbed("move prod -n clusters --from-backup -f cluster.yaml --identity id.txt");
+        // Without a name, it takes each cluster in the files, although the first one has no backups.
+        user.write("first.yaml", control_plane("first").to_string())?;
+        let mut rescue = user.seedbed(
+            "move -n clusters --from-backup -f first.yaml -f cluster.yaml --identity id.txt",
+        );
         rescue.args(["--to-namespace", "rescue", "--source-is-off"]);
         rescue.envs([
             ("AWS_ACCESS_KEY_ID", &s3.key_id),
             ("AWS_SECRET_ACCESS_KEY", &s3.key),
         ]);
-        progress::output(&mut rescue)?;
+        let error = String::from_utf8(rescue.output()?.stderr)?;
+        ensure!(
+            error.contains("1 of 2 clusters are not moved: first"),
+            "{error}"
+        );
         outside.api::<Secret>().get(SECRET).await?;
         ensure!(
             outside.founded("prod").await? == founding,

@@ -10,14 +10,17 @@ use seedbed_clients::capsule::Capsule;
 use seedbed_core::crd::EtcdCluster;
 
 use super::args::{SshConfig, StoreArgs};
-use super::manifest;
+use super::manifest::{self, Manifest};
 use super::wrap::plain_for_stdout;
 use crate::context::Context;
+use crate::ops::commit::documents::{self, Documents};
 use crate::ops::identity::{self, Recipient};
 use crate::ops::seed::Seed;
 use crate::ops::transfer::{Origin, Source, check, transfer};
-use crate::ops::{Result, stored};
+use crate::ops::{Result, backups, stored, told};
 
+const OPERATOR_IS_OFF: &str =
+    "The earlier operator must be off for good: two would work against each other.";
 const FILES: &str = "Manifest whose objects replace the saved ones. The state directory of `seedbed up` needs it. With \
     --from-backup, its spec.backup names the store. The key of a bucket is in its Secret, or in AWS_ACCESS_KEY_ID and \
     AWS_SECRET_ACCESS_KEY. Can be given several times";
@@ -29,7 +32,9 @@ const FILES: &str = "Manifest whose objects replace the saved ones. The state di
 ///
 /// The current kubeconfig names the seed that has the cluster; with --from-directory or --from-backup, the one that gets it.
 #[derive(Args)]
-#[command(override_usage = "seedbed move [OPTIONS] <NAME> <--to-* or --from-*>")]
+#[command(
+    override_usage = "seedbed move [OPTIONS] <NAME> <--to-* or --from-*>\n       seedbed move [OPTIONS] --from-backup -f <FILE>"
+)]
 #[command(group(ArgGroup::new("way").required(true)))]
 #[command(group(ArgGroup::new("from").args(["from_directory", "from_backup"])))]
 #[command(mut_arg("files", |files| files.requires("from").help(FILES)))]
@@ -38,8 +43,9 @@ const FILES: &str = "Manifest whose objects replace the saved ones. The state di
     with_files.conflicts_with_all(["to_kubeconfig", "to_directory", "from_directory"])
 }))]
 pub(super) struct Move {
-    /// Name of the ControlPlane or EtcdCluster.
-    name: String,
+    /// Name of the ControlPlane or EtcdCluster. Default with --from-backup and --file: each one in the files.
+    #[arg(required_unless_present_all = ["from_backup", "files"])]
+    name: Option<String>,
 
     /// Its namespace. Default: that of the current context, or the one that it had when it was saved.
     #[arg(short, long)]
@@ -94,7 +100,9 @@ pub(super) async fn move_cluster(
     args: Move,
     out: &mut impl Write,
 ) -> Result<()> {
-    let name = &args.name;
+    let Some(name) = &args.name else {
+        return Box::pin(all_from_backups(context, &args, out)).await;
+    };
     let here = Seed::current(context, args.namespace.clone()).await?;
     if (args.to_directory.is_some() || args.to_kubeconfig.is_some())
         && let Some(warning) = check::after_restore(here.get(name).await?.as_ref())
@@ -123,25 +131,83 @@ pub(super) async fn move_cluster(
         ))
         .await?
     } else {
-        Box::pin(from_stored(&args, here)).await?
+        let files = &args.store.files;
+        let given = (!files.is_empty())
+            .then(|| manifest::as_written(files))
+            .transpose()?;
+        Box::pin(from_stored(
+            &args,
+            name,
+            given,
+            here,
+            args.source_is_off || args.yes,
+        ))
+        .await?
     };
     Ok(write!(out, "{}", plain_for_stdout(&said))?)
 }
 
-async fn from_stored(args: &Move, mut target: Seed) -> Result<String> {
-    let name = &args.name;
+/// Takes each cluster in the files, after one question, and goes on after one has failed.
+async fn all_from_backups(context: &Context, args: &Move, out: &mut impl Write) -> Result<()> {
+    if args.from_backup.as_deref() != Some(LATEST) {
+        return Err(
+            "a backup is of one cluster; give its NAME, or --from-backup without a value".into(),
+        );
+    }
+    let clusters = Documents::new(&documents::read(&args.store.files)?)?.manifests()?;
+    let names = Vec::from_iter(clusters.iter().map(|(name, _)| name.as_str())).join(", ");
+    if clusters.is_empty() {
+        return Err(
+            "the files have no ControlPlane or EtcdCluster; give those of your clusters".into(),
+        );
+    }
+    let here = Seed::current(context, args.namespace.clone()).await?;
+    let question = format!("This gives {names} to {here}. {OPERATOR_IS_OFF} Go on?");
+    context.confirm(&question, args.source_is_off || args.yes)?;
+    let (count, mut failed) = (clusters.len(), Vec::new());
+    for (name, given) in clusters {
+        let here = Seed::current(context, args.namespace.clone()).await?;
+        match Box::pin(from_stored(args, &name, Some(given), here, true)).await {
+            Ok(said) => write!(out, "{}", plain_for_stdout(&said))?,
+            Err(error) => {
+                context.say(&name, &format!("is not moved: {}", told(&*error)));
+                failed.push(name);
+            }
+        }
+    }
+    match failed.is_empty() {
+        true => Ok(()),
+        false => Err(format!(
+            "{} of {count} clusters are not moved: {}; correct that, and run this again",
+            failed.len(),
+            failed.join(", ")
+        )
+        .into()),
+    }
+}
+
+async fn from_stored(
+    args: &Move,
+    name: &String,
+    given: Option<Manifest>,
+    mut target: Seed,
+    has_agreed: bool,
+) -> Result<String> {
     let identities = identity::read(args.identity.as_deref())?;
-    let files = &args.store.files;
-    let given = (!files.is_empty()).then(|| manifest::as_written(files));
-    let given = given.transpose()?;
     let mut capsule = match &args.from_directory {
         Some(folder) => stored::read(folder, name, &identities, given.as_ref())?,
         None => {
             let ssh = args.ssh.open(&target.context)?;
-            let store = args
-                .store
-                .open(Some(name), args.namespace.as_deref(), &ssh)
-                .await?;
+            let store = match given.as_ref().filter(|_| args.store.directory.is_none()) {
+                Some(given) => {
+                    Some(backups::of_manifest(given, name, args.namespace.as_deref(), &ssh).await?)
+                }
+                None => {
+                    args.store
+                        .open(Some(name), args.namespace.as_deref(), &ssh)
+                        .await?
+                }
+            };
             let store = store.ok_or("--from-backup needs -f or --directory to find the backups")?;
             let backup = store
                 .find(args.from_backup.as_deref().unwrap_or(LATEST))
@@ -167,13 +233,9 @@ async fn from_stored(args: &Move, mut target: Seed) -> Result<String> {
         Some(_) => {
             "No other seed may manage it any more. Its own operator is held once its API answers."
         }
-        None => {
-            "The operator that has managed it must be off for good: two would work against each other."
-        }
+        None => OPERATOR_IS_OFF,
     };
     let warning = format!("This gives {name} to {target}. {risk}");
-    target
-        .context
-        .confirm_name(&warning, name, args.source_is_off || args.yes)?;
+    target.context.confirm_name(&warning, name, has_agreed)?;
     Box::pin(transfer(capsule, Origin::Stored(given.as_ref()), &target)).await
 }

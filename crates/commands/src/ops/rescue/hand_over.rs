@@ -166,7 +166,7 @@ impl<'a> HandOver<'a> {
             })
             .await?;
         match approved.backup() {
-            Some(_) => self.update_specs().await,
+            Some(_) => Box::pin(self.update_specs()).await,
             None => Ok(()),
         }
     }
@@ -203,7 +203,7 @@ impl<'a> HandOver<'a> {
             Ok(object)
         };
         let mut manifest = site.manifest.clone();
-        manifest.control_planes[0] = cluster.wait(name, raise).await?;
+        manifest.control_planes[0] = Box::pin(cluster.wait(name, raise)).await?;
         running::keep_programs(self.rescue, &mut manifest).await;
         site.apply(cluster, &manifest).await?;
         // They may run pods that the cluster no longer knows, or have lost their Node.
