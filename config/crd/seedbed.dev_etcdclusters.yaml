@@ -1006,6 +1006,28 @@ spec:
                     - Overwrite
                     - null
                     type: string
+                  follows:
+                    description: "Begin a change only after this ControlPlane has run it, and has stayed healthy. That includes the NodePools, new agents, and\nthe files of a new Seedbed. Not for an EtcdCluster. Default: at once."
+                    properties:
+                      name:
+                        description: Its name, in the same namespace.
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                        x-kubernetes-validations:
+                        - message: "name must be the name of an object in the same namespace: lower-case letters, digits, '-' and '.'"
+                          rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+                      soak:
+                        description: How long it has to stay healthy with a change, a Go duration of 1m to 2160h. Default 1h.
+                        maxLength: 32
+                        minLength: 1
+                        type: string
+                        x-kubernetes-validations:
+                        - message: soak must be a duration of 1m to 2160h in hours, minutes and seconds such as 24h, 15m or 1h30m
+                          rule: self.matches('^([0-9]{1,6}h)?([0-9]{1,8}m)?([0-9]{1,9}s)?$') && duration(self) >= duration('1m') && duration(self) <= duration('2160h')
+                    required:
+                    - name
+                    type: object
                   onDrainTimeout:
                     description: "What a drain does when a PodDisruptionBudget outlasts its timeout. Delete: the pods are deleted anyway. Wait: they stay,\nand the object is `Stalled` until the budget lets them go. Default Delete."
                     enum:

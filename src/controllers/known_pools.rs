@@ -4,6 +4,7 @@
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use futures::FutureExt;
 use kube::ResourceExt;
 use kube::runtime::reflector::Store;
 use seedbed_clients::kube_ext::guarded::Guarded;
@@ -131,6 +132,12 @@ impl KnownPools {
         });
         pools.sort_by_key(|pool| pool.name_any());
         pools
+    }
+
+    /// Whether [`Self::of`] knows all pools of this namespace.
+    pub(crate) fn are_listed(&self, namespace: &str) -> bool {
+        let store = self.with(namespace, |pools| pools.store.clone());
+        store.is_some_and(|store| matches!(store.wait_until_ready().now_or_never(), Some(Ok(()))))
     }
 
     fn with<T>(&self, namespace: &str, work: impl FnOnce(&mut Pools) -> T) -> T {

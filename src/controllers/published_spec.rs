@@ -157,11 +157,29 @@ impl Uptake {
 
     /// The same according to this `status`.
     pub fn by_status(object: &ControlPlane, status: Option<&ControlPlaneStatus>) -> Self {
+        let mut record = status.and_then(|status| status.rollout.clone());
+        // A machine that replaces another must not boot with a change that has yet to soak.
+        let awaits_leader = status.is_some_and(|status| {
+            status
+                .wave
+                .as_ref()
+                .is_some_and(|wave| wave.waiting.is_some())
+        });
+        let waits = |record: &&mut RolloutStatus| {
+            awaits_leader
+                && matches!(
+                    record.phase,
+                    RolloutPhase::AwaitingWindow | RolloutPhase::Held
+                )
+        };
+        if let Some(record) = record.as_mut().filter(waits) {
+            record.phase = RolloutPhase::AwaitingApproval;
+        }
         Self::of_machines(
             object,
             object.spec.rollout.as_ref(),
             status.and_then(|status| status.observed_generation),
-            status.and_then(|status| status.rollout.as_ref()),
+            record.as_ref(),
             status.map_or(&[], |status| &status.machines),
         )
     }

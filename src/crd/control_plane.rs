@@ -213,6 +213,10 @@ pub struct ControlPlaneSpec {
     /// The end-to-end check of each Node. It runs if the control plane has agents.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_check: Option<super::PodCheck>,
+    /// Credentials for this cluster that the operator keeps valid in the Secrets of other tools, such as Argo CD.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 8))]
+    pub kubeconfigs: Option<Vec<super::Kubeconfig>>,
     /// Checks of arguments, settings and patches that only warn. A refusal names its check, unless that guards quorum,
     /// identity or other tenants. Default none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -296,6 +300,11 @@ impl ControlPlaneSpec {
     /// `rollout.reboot`.
     pub fn reboot(&self) -> Option<&super::RolloutReboot> {
         self.rollout.as_ref()?.reboot.as_ref()
+    }
+
+    /// `rollout.follows`.
+    pub fn follows(&self) -> Option<&super::RolloutFollows> {
+        self.rollout.as_ref()?.follows.as_ref()
     }
 
     /// `rollout.onDrainTimeout`, or its default.

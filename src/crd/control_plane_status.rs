@@ -79,6 +79,13 @@ pub struct ControlPlaneStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
     pub node_faults: Vec<super::NodeFault>,
+    /// Since when it has been healthy with its settings, and what it waits for with `rollout.follows`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wave: Option<super::WaveStatus>,
+    /// The state of each entry of `spec.kubeconfigs`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8))]
+    pub kubeconfigs: Vec<super::KubeconfigStatus>,
     /// Static pods of the control plane and pods of the `components` that crash or cannot start, one for each component.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]

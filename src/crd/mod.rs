@@ -22,6 +22,7 @@ mod etcd_restore;
 pub mod etcd_source;
 mod free_form;
 mod health;
+mod kubeconfig;
 mod kubelet;
 pub mod machine_config;
 #[allow(
@@ -38,6 +39,7 @@ mod rotation;
 #[doc(hidden)]
 pub mod rules;
 mod schema;
+mod wave;
 mod worker_rollout;
 
 pub use addon::{Addon, AddonPolicy, AddonStatus, Builtin, BuiltinName};
@@ -55,6 +57,7 @@ pub use free_form::FreeForm;
 pub use health::{FailingWebhook, FindingStatus, Health, MAX_FINDINGS};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt;
+pub use kubeconfig::{Kubeconfig, KubeconfigFormat, KubeconfigSecret, KubeconfigStatus};
 pub use kubelet::{KubeletImage, KubeletSource, KubeletUrl, ManualKubelet, NodeKubelet};
 pub use machine_config::*;
 pub use node_pool::*;
@@ -66,6 +69,7 @@ pub use reach::{
 };
 pub use rollout::*;
 pub use rotation::{Encryption, Rotation, RotationKey, RotationPhase, RotationStatus};
+pub use wave::{RolloutFollows, WaveStatus, WaveWait};
 pub use worker_rollout::*;
 
 /// `status.observedGeneration` until the operator has written a status.

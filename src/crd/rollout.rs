@@ -45,6 +45,10 @@ pub struct Rollout {
     /// InPlace: reboot machines, one after another, after a drain. Default: never.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reboot: Option<RolloutReboot>,
+    /// Begin a change only after this ControlPlane has run it, and has stayed healthy. That includes the NodePools, new agents, and
+    /// the files of a new Seedbed. Not for an EtcdCluster. Default: at once.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub follows: Option<super::RolloutFollows>,
 }
 
 /// Which machines reboot.
@@ -198,7 +202,7 @@ pub enum RolloutPhase {
     Idle,
     /// A person has to approve the plan.
     AwaitingApproval,
-    /// The next machine changes when a maintenance window opens.
+    /// The next machine changes when a maintenance window opens, or when the change has soaked in the leader.
     AwaitingWindow,
     /// A machine is being changed.
     Rolling,

@@ -56,6 +56,15 @@ pub fn resolved(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
+/// Hashes, versions and images by the names of settings: 18 for a ControlPlane, and as many for each of 128 pools.
+pub fn wave_settings(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "type": "object",
+        "maxProperties": 4096,
+        "additionalProperties": {"type": "string", "maxLength": 1024},
+    })
+}
+
 /// `[]core/v1.Taint` with the bounds that core/v1 keeps in code.
 pub fn taints(_: &mut SchemaGenerator) -> Schema {
     json_schema!({

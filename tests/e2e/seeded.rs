@@ -12,6 +12,7 @@ mod quota;
 mod restore;
 mod rollouts;
 mod scan;
+mod waves;
 
 use anyhow::Result;
 use testbed::packages;
@@ -46,6 +47,9 @@ const WITH_AGENTS: Steps = steps![
     findings::with_kubectl,
 ];
 
+/// Two clusters of one server. The second one follows the first.
+const IN_WAVES: Steps = steps![waves::wrong_changes, waves::sound_change, waves::argo_cd,];
+
 #[test]
 fn journey() {
     packages::ensure(&[packages::BACKUPS, packages::PROMETHEUS].concat()).unwrap();
@@ -69,6 +73,14 @@ fn journey() {
                     operator.process().stop()?;
                 }
                 steps.run(|step| step(&Cluster::new(stage, NAME)))
+            })
+        }),
+        (IN_WAVES, |steps| {
+            stage::on_stage(|stage| {
+                stage.with_operator(|stage| {
+                    let follower = waves::found(stage)?;
+                    steps.run(|step| step(&follower))
+                })
             })
         }),
     ]);

@@ -18,6 +18,7 @@
 mod addons;
 mod agent;
 mod api;
+mod argo_cd;
 mod boots;
 mod command;
 mod days;
@@ -56,6 +57,7 @@ mod user;
 #[path = "../support/user_data.rs"]
 mod user_data;
 mod walks;
+mod waves;
 mod workload;
 mod world;
 mod years;

@@ -198,15 +198,7 @@ pub fn with_cluster(test: impl AsyncFnOnce(&mut User)) {
 pub fn with_seed(manifest: fn(String) -> String, test: impl AsyncFnOnce(&mut User)) {
     with_user(async |user| {
         user.init().await;
-        user.world().is_own_seed = false;
-        let kubeconfig = json!({
-            "current-context": "seed",
-            "contexts": [{"name": "seed", "context": {"cluster": "seed", "user": "admin", "namespace": NAMESPACE}}],
-            "clusters": [{"name": "seed", "cluster": {"server": format!("https://{SEED}:6443")}}],
-            "users": [{"name": "admin", "user": {}}],
-        });
-        std::fs::write(user.file("SEED"), kubeconfig.to_string()).unwrap();
-        user.installs_the_operator();
+        user.gets_a_seed();
         let manifest = manifest(std::fs::read_to_string(user.file("FILE")).unwrap());
         user.save(&manifest);
         user.applies().await;
@@ -215,8 +207,24 @@ pub fn with_seed(manifest: fn(String) -> String, test: impl AsyncFnOnce(&mut Use
     });
 }
 
+/// A separate seed without objects.
+pub fn with_empty_seed(test: impl AsyncFnOnce(&mut User)) {
+    with_user(async |user| {
+        user.gets_a_seed();
+        test(user).await;
+    });
+}
+
 impl User {
-    fn installs_the_operator(&self) {
+    fn gets_a_seed(&self) {
+        self.world().is_own_seed = false;
+        let kubeconfig = json!({
+            "current-context": "seed",
+            "contexts": [{"name": "seed", "context": {"cluster": "seed", "user": "admin", "namespace": NAMESPACE}}],
+            "clusters": [{"name": "seed", "cluster": {"server": format!("https://{SEED}:6443")}}],
+            "users": [{"name": "admin", "user": {}}],
+        });
+        std::fs::write(self.file("SEED"), kubeconfig.to_string()).unwrap();
         let mut world = self.world();
         let now = world.clock.now();
         world.operators_store().put(

@@ -57,6 +57,19 @@ pub trait HasAgent: Clone {
         }
         object
     }
+
+    /// The same if its agents keep the `released` image of a wave.
+    fn with_image(&self, released: Option<&str>) -> Cow<'_, Self> {
+        let mut object = self.with_own_image();
+        let is_other = |agent: &Agent| agent.image.is_some() && agent.image.as_deref() != released;
+        if released.is_some()
+            && object.agent().is_some_and(is_other)
+            && let Some(agent) = object.to_mut().agent_mut()
+        {
+            agent.image = released.map(str::to_owned);
+        }
+        object
+    }
 }
 
 macro_rules! has_agent {

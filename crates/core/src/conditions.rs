@@ -214,6 +214,8 @@ reasons! {
     RollingOut
     /// A change reaches the next machine when a maintenance window opens.
     AwaitingWindow
+    /// A change reaches machines once the cluster in `rollout.follows` has run it, and has stayed healthy.
+    AwaitingLeader
     /// A change reaches no machine until you approve its plan. The message has the command.
     AwaitingApproval
     /// A change cannot reach a machine until you act. The message says how.
@@ -269,6 +271,7 @@ impl Reason {
             self,
             Self::RollingOut
                 | Self::AwaitingWindow
+                | Self::AwaitingLeader
                 | Self::AwaitingApproval
                 | Self::RolloutHeld
                 | Self::RolloutFailed

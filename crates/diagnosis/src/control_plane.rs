@@ -144,6 +144,9 @@ fn in_own_words(view: &View, cause: Option<Cause>, summary: Summary) -> Summary 
         ..summary.clone()
     };
     match (cause, summary.phase) {
+        (_, Phase::Ready | Phase::Changing) if let Some(state) = awaiting_leader(view) => {
+            says((&state, "the change begins once it has soaked there"))
+        }
         (_, Phase::Stalled) => stalled(view, summary),
         (_, Phase::Ready) => rotating(view, summary),
         (_, Phase::Changing) | (Some(Cause::RollingOut | Cause::Joining), Phase::Degraded) => {
@@ -151,6 +154,18 @@ fn in_own_words(view: &View, cause: Option<Cause>, summary: Summary) -> Summary 
         }
         (_, phase) => in_words(view, phase).map_or(summary.clone(), says),
     }
+}
+
+fn awaiting_leader(view: &View) -> Option<String> {
+    let (waiting, leader) = (view.waiting()?, &view.control_plane.spec.follows()?.name);
+    let is_busy = view.rotation().is_some()
+        || view
+            .rollout()
+            .is_some_and(|rollout| rollout.machine.is_some());
+    (!is_busy).then(|| match &waiting.until {
+        Some(until) => format!("waiting for {leader} until {until}"),
+        None => format!("waiting for {leader}"),
+    })
 }
 
 /// The state and what happens next. `None`: they are the same for every kind.

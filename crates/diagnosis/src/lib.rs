@@ -176,6 +176,7 @@ fn under_way(reason: Reason) -> Phase {
         | Reason::RollingOut
         | Reason::Restoring
         | Reason::EndpointChanging
+        | Reason::AwaitingLeader
         | Reason::AwaitingWindow => Phase::Changing,
         Reason::Draining => Phase::Draining,
         Reason::WorkloadPending | Reason::AddonFailed => Phase::Completing,

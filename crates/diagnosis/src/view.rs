@@ -84,6 +84,11 @@ impl View {
         self.etcd_status().map_or(&[], |etcd| &etcd.members)
     }
 
+    /// The change that waits for the leader.
+    pub fn waiting(&self) -> Option<&seedbed_core::crd::WaveWait> {
+        self.status()?.wave.as_ref()?.waiting.as_ref()
+    }
+
     /// The rotation of keys that is under way.
     #[doc(hidden)]
     pub fn rotation(&self) -> Option<&RotationStatus> {

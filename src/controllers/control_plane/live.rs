@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use seedbed_clients::workload::{NodeView, Readiness, SystemPods};
 use seedbed_core::conditions::Cause;
 use seedbed_core::crd::{
-    AddonStatus, ControlPlane as ControlPlaneObject, RotationStatus, VirtualIpStatus,
+    AddonStatus, ControlPlane as ControlPlaneObject, KubeconfigStatus, RotationStatus,
+    VirtualIpStatus,
 };
 use seedbed_core::domain::{KubeVersion, Machine, NodeName};
 use seedbed_core::machine::KnownRevisions;
@@ -45,6 +46,8 @@ pub struct Live {
     pub objects_in_place: bool,
     /// CoreDNS is outdated, and stays so until kube-proxy has started.
     pub awaits_kube_proxy: bool,
+    /// The row of each entry of `spec.kubeconfigs`.
+    pub kubeconfigs: Vec<KubeconfigStatus>,
     /// Reports of the agents, and the certificates that machines serve.
     pub answers: MachineAnswers,
     /// The revision that each machine was last seen to run, according to the status.

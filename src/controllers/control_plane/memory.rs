@@ -61,6 +61,8 @@ pub struct Memory {
     pub switched: Expiring<i32>,
     /// For this step of the encryption key, and the edit that follows.
     pub(super) rewrite: Expiring<((i32, Edit), Rewrite)>,
+    /// The rows of `spec.kubeconfigs`, with a hash of their inputs.
+    pub kubeconfigs: Expiring<(String, Vec<seedbed_core::crd::KubeconfigStatus>)>,
     /// The copies of its keys.
     pub kept: kept::Memory,
     pub(super) checks: Checks,
@@ -92,6 +94,8 @@ pub struct InOrder {
     pub revisions: Revisions,
     /// Versions in the machine configs.
     pub published: PublishedVersions,
+    /// The image that a wave had released to agents.
+    pub agent_image: Option<String>,
     /// What the status said of the rollout then.
     pub uptake: Uptake,
     pub held_back: BTreeMap<String, HeldBack>,

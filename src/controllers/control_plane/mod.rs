@@ -11,6 +11,7 @@ mod checks;
 mod endpoint;
 mod etcd;
 mod images;
+mod kubeconfigs;
 mod leaders;
 mod leftovers;
 mod live;
@@ -34,6 +35,7 @@ mod status;
 mod system_pods;
 mod uncordon;
 mod up_to_date;
+mod wave;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,6 +46,7 @@ use seedbed_core::crd::ControlPlane;
 use seedbed_core::domain::{NodeName, UserFile};
 use seedbed_core::objects::hold::Hold;
 use seedbed_core::resolve::control_plane::{Inputs, Resolved, resolve};
+use seedbed_core::rollout::wave::agent_image;
 
 use self::machines::{probe_machines, roll_out};
 use self::memory::{Context, InOrder};
@@ -51,6 +54,7 @@ use self::observe::Observed;
 use self::plan::upgrade::with_published;
 use self::progress::{Halt, Probed, Progress};
 use self::published::Published;
+use self::wave::Wave;
 use super::error::{Error, Stop};
 use super::kept;
 use super::published_spec::Refused;
@@ -134,9 +138,9 @@ async fn prepare(
         contents: std::mem::take(&mut observed.contents),
     };
     let recorded = with_published(&object, observed);
-    let resolved = context
-        .load
-        .compute(&*object, || resolve(&recorded.with_own_image(), &inputs));
+    let resolved = context.load.compute(&*object, || {
+        resolve(&recorded.with_image(agent_image(&object, None)), &inputs)
+    });
     let mut resolved = match resolved.await {
         Ok(resolved) => resolved,
         Err(problems) => return Ok(Err(Halt::Invalid(problems))),
@@ -203,6 +207,7 @@ async fn look_after(
     live.endpoints = permit.while_waiting(followed).await;
     let followed = Box::pin(rotation::follow(&published, &live, cluster));
     live.keys = permit.while_waiting(followed).await?;
+    live.kubeconfigs = Box::pin(kubeconfigs::fill(&published)).await;
     let checked = Box::pin(checks::look(&published, &live));
     live.checked = permit.while_waiting(checked).await;
     let (memory, now) = (&context.memory.machines, context.clock.monotonic());
@@ -226,14 +231,20 @@ async fn update_status(
     refused: Option<&Refused>,
     context: &Context<'_>,
 ) -> Result<Duration, Error> {
+    let wave = Box::pin(Wave::of(object, context)).await;
+    let record = wave.as_ref().map(|wave| wave.record.clone());
     let facts = status::Facts {
         object,
         progress,
         refused,
+        wave: record.as_ref(),
         now: context.clock.now(),
     };
     let (mut said, stored) = (status::status(&facts), object.status.as_ref());
     verdict::add(object, progress.etcd(), &mut said, context);
+    if let Some(wave) = wave {
+        wave.note_health(&mut said.0, progress, facts.now);
+    }
     let fence = status::fence(stored, &said.0);
     write_status(object, stored, &said, fence, context).await?;
     // The status also has it while nobody renews them: the object is paused, or its spec is wrong.
@@ -251,5 +262,10 @@ async fn update_status(
     }
     let (changed, now) = (stored != Some(&said.0), context.clock.monotonic());
     let stable_for = context.memory.status.stable_for(changed, now);
-    Ok(requeue::requeue(&facts, &said.0, stable_for))
+    let of_wave = wave::requeue(
+        stored.and_then(|stored| stored.wave.as_ref()),
+        said.0.wave.as_ref(),
+        facts.now,
+    );
+    Ok(requeue::requeue(&facts, &said.0, stable_for).min(of_wave))
 }

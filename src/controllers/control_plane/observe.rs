@@ -14,6 +14,7 @@ use seedbed_core::objects::secrets::memory_size;
 use seedbed_core::pki::secret_names::PkiSecret;
 use seedbed_core::pki::{Ca, secret_names};
 use seedbed_core::resolve::control_plane::{ReferencedData, references};
+use seedbed_core::rollout::wave::agent_image;
 
 use super::etcd::knows_given_up;
 use super::memory::{self, InOrder};
@@ -112,6 +113,7 @@ pub async fn unchanged(
     let published = published.and_then(|status| status.published.as_ref());
     if !holds.await?
         || published != Some(&known.found.published)
+        || agent_image(object, None) != known.found.agent_image.as_deref()
         || !knows_given_up(object, etcd.as_ref())
         || Uptake::of_control_plane(object) != known.found.uptake
     {

@@ -19,6 +19,7 @@ use seedbed_core::pki::secret_names::CERTIFICATE;
 use seedbed_core::pki::state::{FreshLeaf, PkiState};
 use seedbed_core::pki::{Ca, secret_names};
 use seedbed_core::resolve::control_plane::{Inputs, Resolved};
+use seedbed_core::rollout::wave::agent_image;
 
 use super::memory::{Context, InOrder, Trust};
 use super::observe::{self, Observed};
@@ -88,6 +89,7 @@ pub async fn publish(
         period: unchanged::PERIOD.min(resolved.control_plane.leaf_validity / 10),
         revisions,
         published: record_of(&observed.object, &resolved.versions.now),
+        agent_image: agent_image(&observed.object, None).map(str::to_owned),
         uptake: Uptake::of_control_plane(&observed.object),
         held_back,
         held,

@@ -10,6 +10,7 @@ use seedbed_core::objects::names;
 use seedbed_core::resolve::control_plane::{
     Inputs, ReferencedData, Resolved, futile, known_version, resolve,
 };
+use seedbed_core::rollout::wave::agent_image;
 
 use super::observe::Observed;
 use super::plan::upgrade::record;
@@ -86,7 +87,11 @@ fn resolve_snapshot(
         published: Some(versions),
         ..ControlPlaneStatus::default()
     });
-    let mut resolved = resolve(&object.with_own_image(), &Inputs { contents }).ok()?;
+    let mut resolved = resolve(
+        &object.with_image(agent_image(&object, None)),
+        &Inputs { contents },
+    )
+    .ok()?;
     resolved.follow(&object, observed.etcd.as_ref());
     Some((object, resolved.control_plane))
 }

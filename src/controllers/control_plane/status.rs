@@ -15,10 +15,12 @@ use seedbed_core::conditions::{
 };
 use seedbed_core::crd::{
     BackupStatus, ControlPlane, ControlPlaneStatus, EtcdCluster, MachineStatus, RotationPhase,
+    WaveStatus,
 };
 use seedbed_core::domain::{Machine, untrusted};
 use seedbed_core::objects::{adopted, ledger, names};
 use seedbed_core::resolve::control_plane::Resolved;
+use seedbed_core::rollout::wave::is_asked_for;
 use seedbed_core::versions;
 
 use super::addon_rows;
@@ -70,6 +72,8 @@ pub struct Facts<'a> {
     pub progress: &'a Progress<'a>,
     /// Set if `object` has the last published spec in place of a wrong one.
     pub refused: Option<&'a Refused>,
+    /// `None`: the stored one stays.
+    pub wave: Option<&'a WaveStatus>,
     pub now: Timestamp,
 }
 
@@ -91,6 +95,7 @@ pub fn status(facts: &Facts<'_>) -> (ControlPlaneStatus, Vec<EventSpec>) {
         observed_generation: generation,
         conditions: conditions.merged(&stored.conditions, generation, facts.now),
         backup,
+        wave: facts.wave.cloned().or(stored.wave),
         operator_lease: seedbed_clients::runtime::lease::OWN.get().cloned(),
         ..stored
     };
@@ -182,6 +187,7 @@ fn of_the_machines(
     });
     status.machines = serving.chain(spare).collect();
     status.addons.clone_from(&live.addons);
+    status.kubeconfigs.clone_from(&live.kubeconfigs);
     status.failing_pods.clone_from(&live.system.failing_pods);
     status.components.clone_from(&live.system.components);
     status.unenforced_network_policies = live.system.has_unenforced_policies.then_some(true);
@@ -260,14 +266,41 @@ fn conditions(facts: &Facts<'_>, stored: &ControlPlaneStatus) -> Conditions {
     if let Some(refused) = facts.refused {
         conditions.set_refused(&refused.problems);
     }
+    add_changes(&mut conditions, facts, stored);
+    conditions.set_ready(&NEEDED);
+    conditions
+}
+
+/// Adds what is on its way to the cluster: a wave, a rollout, new keys, a new endpoint, and addons.
+fn add_changes(conditions: &mut Conditions, facts: &Facts<'_>, stored: &ControlPlaneStatus) {
+    let waiting = facts
+        .wave
+        .or(stored.wave.as_ref())
+        .and_then(|wave| wave.waiting.as_ref());
+    if let (Progress::Probed(..), Some(waiting)) = (
+        facts.progress,
+        waiting.filter(|waiting| is_asked_for(waiting)),
+    ) {
+        add_wait(
+            conditions,
+            &Cause {
+                reason: if waiting.blocked.is_some() {
+                    Reason::RolloutHeld
+                } else {
+                    Reason::AwaitingLeader
+                },
+                message: waiting.message.clone(),
+            },
+        );
+    }
     if let Some(rollout) = rollout(facts.progress, stored) {
         let before = (&stored.conditions[..], facts.object.metadata.generation);
-        rollout_status::add(&mut conditions, &rollout, before, facts.now);
-        rollout_status::add_held_drain(&mut conditions, rollout.held_drain());
+        rollout_status::add(conditions, &rollout, before, facts.now);
+        rollout_status::add_held_drain(conditions, rollout.held_drain());
     }
     match facts.progress {
         Progress::Probed(.., probed) => {
-            rollout_status::add_held_drain(&mut conditions, probed.live.held_drain.clone());
+            rollout_status::add_held_drain(conditions, probed.live.held_drain.clone());
             let outdated = outdated_keys(&probed.live);
             let unsaved = unsaved_keys(probed);
             for why in outdated
@@ -275,18 +308,16 @@ fn conditions(facts: &Facts<'_>, stored: &ControlPlaneStatus) -> Conditions {
                 .chain(&unsaved)
                 .chain(probed.live.endpoint_wait())
             {
-                add_wait(&mut conditions, why);
+                add_wait(conditions, why);
             }
-            addon_rows::set_conditions(&mut conditions, facts.object, &probed.live.addons)
+            addon_rows::set_conditions(conditions, facts.object, &probed.live.addons)
         }
         _ => addon_rows::set_conditions(
-            &mut conditions,
+            conditions,
             facts.object,
             &addon_rows::stored_rows(facts.object),
         ),
     }
-    conditions.set_ready(&NEEDED);
-    conditions
 }
 
 fn outdated_keys(live: &Live) -> Option<Cause> {
@@ -313,7 +344,7 @@ fn add_wait(conditions: &mut Conditions, why: &Cause) {
     match why.reason {
         Reason::Idle => {}
         _ if is_true(STALLED) => {}
-        Reason::EndpointUnreachable | Reason::KeysOutdated => {
+        Reason::EndpointUnreachable | Reason::KeysOutdated | Reason::RolloutHeld => {
             conditions.set(STALLED, true, why.reason, &why.message);
             conditions.set(RECONCILING, false, Reason::Blocked, "");
         }

@@ -158,7 +158,10 @@ fn resolved(observed: &mut Observed) -> Result<domain::NodePool, Vec<Problem>> {
         control_plane: control_plane.as_deref(),
         contents: observed.contents.clone(),
     };
-    resolve(&observed.object.with_own_image(), &inputs)
+    resolve(
+        &observed.object.with_image(observed.released_image()),
+        &inputs,
+    )
 }
 
 /// Lets machines join and leave, as far as possible now. `None`: the pool is gone or has changed.

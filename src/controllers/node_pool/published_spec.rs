@@ -16,6 +16,14 @@ use crate::published_spec::{Previous, PublishedSpec, Snapshot, Uptake};
 use crate::references::digest;
 
 impl Observed {
+    /// The image that a wave has released to the pool's agents.
+    pub fn released_image(&self) -> Option<&str> {
+        seedbed_core::rollout::wave::agent_image(
+            self.control_plane.as_ref()?,
+            self.object.metadata.name.as_deref(),
+        )
+    }
+
     /// Goes on with the last published spec of the ControlPlane while that refuses its current one, so that its mistake stops
     /// no change of the pool.
     pub fn skip_refused_control_plane(&mut self) {
@@ -60,7 +68,7 @@ impl Observed {
                 control_plane: Some(&control_plane),
                 contents,
             };
-            resolve(&previous.with_own_image(), &inputs).ok()
+            resolve(&previous.with_image(self.released_image()), &inputs).ok()
         })
     }
 

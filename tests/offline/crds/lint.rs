@@ -92,7 +92,8 @@ fn visit(path: &str, schema: &Value, described: bool, found: &mut Vec<String>) {
             say(has("x-kubernetes-list-type"), "no list type");
         }
         Some("object") if has("properties") => {
-            let reference = path.ends_with("Ref");
+            // That Secret has to name the ControlPlane in turn.
+            let reference = path.ends_with("Ref") && path != "spec.kubeconfigs[].secretRef";
             let namespace = !schema["properties"]["namespace"].is_null();
             say(!(reference && namespace), "names a namespace");
         }

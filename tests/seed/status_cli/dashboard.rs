@@ -111,7 +111,7 @@ fn chromium_drives_it() {
             (fleet::healthy("ci-runners", 288), 40),
             (fleet::healthy("edge-berlin", 341), 3),
             (fleet::without_quorum("edge-lisbon"), 0),
-            (fleet::healthy("edge-oslo", 329), 3),
+            (fleet::following("edge-oslo", "edge-berlin"), 3),
             (fleet::degraded("payments"), 9),
             (fleet::upgrading("production"), 64),
             (fleet::healthy("staging", 175), 8),

@@ -128,6 +128,16 @@ pub fn with_failed_backup(name: &str) -> State {
     state
 }
 
+/// New agents wait for another five hours.
+pub fn following(name: &str, leader: &str) -> State {
+    let (mut state, until) = (healthy(name, 329), time(5 * 60));
+    let message = format!("a change waits for {leader} to stay healthy until {until}");
+    let waiting = json!({"hash": "5f1c0a9e27d4b683", "changes": ["agent image"], "since": time(-60), "until": until, "message": message});
+    state.control_plane["spec"]["rollout"]["follows"] = json!({"name": leader, "soak": "6h"});
+    state.control_plane["status"]["wave"] = json!({"waiting": waiting});
+    state
+}
+
 /// An open pool whose workers are all ready.
 pub fn pool(control_plane: &str, workers: u32) -> Value {
     let conditions =

@@ -1117,6 +1117,57 @@ spec:
                     description: Do not install kube-proxy. Default false.
                     type: boolean
                 type: object
+              kubeconfigs:
+                description: Credentials for this cluster that the operator keeps valid in the Secrets of other tools, such as Argo CD.
+                items:
+                  description: A credential for this cluster in the Secret of another tool.
+                  properties:
+                    format:
+                      description: "ArgoCD: the keys `name`, `server` and `config` of a cluster Secret."
+                      enum:
+                      - ArgoCD
+                      type: string
+                    groups:
+                      description: The groups of its certificate, such as `kubeadm:cluster-admins`. None may begin with `system:`.
+                      items:
+                        maxLength: 64
+                        minLength: 1
+                        type: string
+                      maxItems: 8
+                      minItems: 1
+                      type: array
+                      x-kubernetes-list-type: atomic
+                    secretRef:
+                      description: "The Secret. It has to exist, with the annotation `seedbed.dev/control-plane: NAMESPACE/NAME` of this ControlPlane, and a\nRole has to let the operator get and update it."
+                      properties:
+                        name:
+                          description: Its name.
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                          x-kubernetes-validations:
+                          - message: "name must be a DNS-1123 subdomain: lower-case letters, digits, '-' and '.', for example prod.example.net"
+                            rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+                        namespace:
+                          description: Its namespace.
+                          maxLength: 63
+                          minLength: 1
+                          type: string
+                          x-kubernetes-validations:
+                          - message: "namespace must be a DNS-1123 subdomain: lower-case letters, digits, '-' and '.', for example prod.example.net"
+                            rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+                      required:
+                      - name
+                      - namespace
+                      type: object
+                  required:
+                  - format
+                  - groups
+                  - secretRef
+                  type: object
+                maxItems: 8
+                type: array
+                x-kubernetes-list-type: atomic
               kubelet:
                 description: Kubelets of the control-plane machines.
                 properties:
@@ -1801,6 +1852,28 @@ spec:
                     - Overwrite
                     - null
                     type: string
+                  follows:
+                    description: "Begin a change only after this ControlPlane has run it, and has stayed healthy. That includes the NodePools, new agents, and\nthe files of a new Seedbed. Not for an EtcdCluster. Default: at once."
+                    properties:
+                      name:
+                        description: Its name, in the same namespace.
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                        x-kubernetes-validations:
+                        - message: "name must be the name of an object in the same namespace: lower-case letters, digits, '-' and '.'"
+                          rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+                      soak:
+                        description: How long it has to stay healthy with a change, a Go duration of 1m to 2160h. Default 1h.
+                        maxLength: 32
+                        minLength: 1
+                        type: string
+                        x-kubernetes-validations:
+                        - message: soak must be a duration of 1m to 2160h in hours, minutes and seconds such as 24h, 15m or 1h30m
+                          rule: self.matches('^([0-9]{1,6}h)?([0-9]{1,8}m)?([0-9]{1,9}s)?$') && duration(self) >= duration('1m') && duration(self) <= duration('2160h')
+                    required:
+                    - name
+                    type: object
                   onDrainTimeout:
                     description: "What a drain does when a PodDisruptionBudget outlasts its timeout. Delete: the pods are deleted anyway. Wait: they stay,\nand the object is `Stalled` until the budget lets them go. Default Delete."
                     enum:
@@ -2503,6 +2576,30 @@ spec:
                     maxLength: 40
                     type: string
                 type: object
+              kubeconfigs:
+                description: The state of each entry of `spec.kubeconfigs`.
+                items:
+                  description: The state of an entry of `spec.kubeconfigs`.
+                  properties:
+                    expires:
+                      description: When its certificate expires, RFC 3339. It is renewed before that.
+                      format: date-time
+                      maxLength: 40
+                      type: string
+                    message:
+                      description: Why the Secret cannot be filled.
+                      maxLength: 1024
+                      type: string
+                    secret:
+                      description: Its Secret, as `namespace/name`.
+                      maxLength: 317
+                      type: string
+                  required:
+                  - secret
+                  type: object
+                maxItems: 8
+                type: array
+                x-kubernetes-list-type: atomic
               machines:
                 description: One row per machine.
                 items:
@@ -2969,6 +3066,73 @@ spec:
                     type: string
                 required:
                 - machine
+                type: object
+              wave:
+                description: Since when it has been healthy with its settings, and what it waits for with `rollout.follows`.
+                properties:
+                  healthySince:
+                    description: Since when it and its NodePools have been up to date and healthy, RFC 3339. Followers count their soak from here.
+                    format: date-time
+                    maxLength: 40
+                    type: string
+                  healthyWith:
+                    description: Hash of the settings that it has run since then.
+                    maxLength: 16
+                    type: string
+                  leader:
+                    additionalProperties:
+                      type: string
+                    description: A hash of each of the leader's settings at that time.
+                    type: object
+                  newFilesReleased:
+                    description: The files of another Seedbed are released, and need no approval of their own.
+                    type: boolean
+                  previous:
+                    description: Hash of the settings that were released before. A return to them does not wait.
+                    maxLength: 16
+                    type: string
+                  released:
+                    additionalProperties:
+                      type: string
+                    description: The settings that may reach machines, most of them as hashes.
+                    type: object
+                  waiting:
+                    description: "With `rollout.follows`: the change that waits for the leader."
+                    properties:
+                      blocked:
+                        description: The leader does not exist, or follows this ControlPlane in turn.
+                        type: boolean
+                      changes:
+                        description: The settings that have changed.
+                        items:
+                          type: string
+                        maxItems: 32
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      hash:
+                        description: The annotation `seedbed.dev/approve` with this value ends the wait.
+                        maxLength: 16
+                        type: string
+                      message:
+                        description: What it waits for.
+                        maxLength: 1024
+                        type: string
+                      since:
+                        description: When the operator first saw the change, RFC 3339.
+                        format: date-time
+                        maxLength: 40
+                        type: string
+                      until:
+                        description: When the wait ends if the leader stays healthy, RFC 3339. Absent until the leader runs the change.
+                        format: date-time
+                        maxLength: 40
+                        type: string
+                    required:
+                    - changes
+                    - hash
+                    - message
+                    - since
+                    type: object
                 type: object
             type: object
         required:

@@ -11,6 +11,8 @@
 //! A new leaf is one variant of [`Leaf`] and one row of [`inventory`]. A new reason to reissue a
 //! certificate goes to `policy`, and the name of a new Secret to [`secret_names`].
 
+#[doc(hidden)]
+pub mod argo_cd;
 mod authority;
 mod certificate;
 mod certification;

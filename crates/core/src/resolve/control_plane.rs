@@ -141,6 +141,7 @@ fn resolve_for(
     let (backup, is_stacked) = (object.spec.backup.as_ref(), object.spec.has_stacked_etcd());
     super::backup::check(&mut checker, backup, is_stacked, object.spec.has_agent());
     let rollout = rollout::rollout(&mut checker, &object.spec);
+    keys::check_kubeconfigs(&mut checker, &object.spec);
     let concluded = checker.conclude(resolved.zip(versions.clone()));
     let concluded = concluded.map_err(|problems| match &versions {
         Some(versions) => version::on_the_way(problems, versions, |other| {

@@ -216,6 +216,16 @@ fn rollout(checker: &mut Checker, spec: &EtcdClusterSpec) -> Rollout {
     if let Some(message) = cuts_off.filter(|_| rollout.strategy == RolloutStrategy::Reprovision) {
         checker.invalid("spec.rollout.strategy", message);
     }
+    if spec
+        .rollout
+        .as_ref()
+        .is_some_and(|rollout| rollout.follows.is_some())
+    {
+        checker.invalid(
+            "spec.rollout.follows",
+            "is only for a ControlPlane; remove it",
+        );
+    }
     if rollout.drain.is_some() {
         let message = "does nothing for machines that become no Nodes; remove it";
         checker.invalid("spec.rollout.drain", message);

@@ -7,11 +7,13 @@ use jiff::{Timestamp, Zoned};
 
 use crate::domain::MaintenanceWindow;
 
-/// No maintenance window is open, so no machine may begin.
+/// No machine may begin: no maintenance window is open, or the change waits for another cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Closed {
     /// When the next one opens, in its time zone. `None`: not within the range of timestamps.
     opens: Option<Zoned>,
+    /// The name of that other cluster.
+    leader: Option<String>,
 }
 
 impl Closed {
@@ -19,7 +21,19 @@ impl Closed {
     pub fn at(windows: &[MaintenanceWindow], now: Timestamp) -> Option<Self> {
         (!is_open(windows, now)).then(|| Self {
             opens: next_open(windows, now),
+            leader: None,
         })
+    }
+
+    pub(super) fn for_leader(name: &str) -> Self {
+        Self {
+            opens: None,
+            leader: Some(name.to_owned()),
+        }
+    }
+
+    pub(super) fn is_for_leader(&self) -> bool {
+        self.leader.is_some()
     }
 
     /// Time until a machine may begin.
@@ -35,6 +49,12 @@ impl Closed {
 /// For people. The text stays the same until the next window opens.
 impl fmt::Display for Closed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(leader) = &self.leader {
+            return write!(
+                f,
+                "the change waits for ControlPlane {leader}; see status.wave of the ControlPlane"
+            );
+        }
         f.write_str("no maintenance window is open")?;
         match &self.opens {
             Some(opens) => write!(

@@ -6,7 +6,7 @@
 //! finished before the next one begins.
 //!
 //! An upgrade over several minor releases is a series of rollouts. What machines get next is an input, and so is whether a
-//! maintenance window is open (`maintenance`).
+//! maintenance window is open (`maintenance`) and whether the change has soaked in another cluster (`wave`).
 //!
 //! - `group`: the machines of any kind, and the facts that follow from their state
 //! - `plan`: the order of the machines
@@ -37,6 +37,8 @@ mod step;
 #[cfg(test)]
 mod tests;
 mod wait;
+#[doc(hidden)]
+pub mod wave;
 mod window;
 pub mod workers;
 

@@ -5,6 +5,7 @@ use serde_json::json;
 use super::act::{Act, Begun, Decision};
 use super::class::{class, exceeds};
 use super::facts::{Facts, Running, Serving};
+use super::maintenance::Closed;
 use super::questions::{
     recovered, short_hash, taken_back_before, unanswered, with_emergencies, with_risk,
 };
@@ -120,14 +121,15 @@ fn held(
     if let Some(why) = unfit {
         return Some((RolloutPhase::Held, why));
     }
-    if let Some(question) = question {
+    let closed = outdated.first().and_then(|first| facts.closed_for(first));
+    // An approval would skip the soak, so nobody is asked for one before its end.
+    if let Some(question) = question.filter(|_| !closed.is_some_and(Closed::is_for_leader)) {
         return Some((RolloutPhase::AwaitingApproval, question));
     }
     if let Some(why) = facts.unsettled.clone().or(waits) {
         return Some((RolloutPhase::Held, why));
     }
-    let closed = facts.closed_for(outdated.first()?)?;
-    Some((RolloutPhase::AwaitingWindow, closed.to_string()))
+    Some((RolloutPhase::AwaitingWindow, closed?.to_string()))
 }
 
 /// The state of the machine on record, and the next action for it.

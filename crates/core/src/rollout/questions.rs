@@ -13,6 +13,10 @@ const HASH_LENGTH: usize = 16;
 /// The question that `seedbed up` puts to its user itself.
 pub const ONLY_MACHINE: &str = "the API is away while static pods of the only machine restart";
 
+/// The question that a leader answers for its followers.
+pub(super) const UNCHANGED_SPEC: &str =
+    "machine configs are new although nobody has changed the spec";
+
 /// The text's SHA-256, shortened.
 pub fn short_hash(text: &str) -> String {
     let mut hash = sha256_hex(text);
@@ -60,8 +64,7 @@ pub fn questions(facts: &Facts, plan: &RolloutPlan) -> Vec<String> {
     };
     let is_new = facts.machines.iter().any(is_new);
     if is_new && !is_renewal && settled == facts.generation {
-        let text = "machine configs are new although nobody has changed the spec";
-        questions.push(text.to_owned());
+        questions.push(UNCHANGED_SPEC.to_owned());
     }
     // In place, nothing begins before all agents answer. After that, one may be silent for a moment.
     let unknown = |machine: &&Serving| !is_in_place && machine.running == Running::Unknown;
@@ -181,7 +184,7 @@ pub fn with_emergencies(outdated: &[&Serving], why: String) -> String {
 
 /// Whether machines only get renewed certificates in the kubeconfigs of static pods. This needs no approval by itself, or
 /// certificates could expire while it is awaited.
-fn is_renewal(facts: &Facts) -> bool {
+pub(super) fn is_renewal(facts: &Facts) -> bool {
     let machines = facts.machines.iter();
     let mut due = machines.filter(|machine| machine.is_due(RolloutStrategy::InPlace));
     due.all(|machine| match &machine.in_place {

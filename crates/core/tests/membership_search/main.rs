@@ -27,6 +27,7 @@ mod operator;
 mod rollout;
 mod search;
 mod state;
+mod wave;
 mod world;
 
 use members::Members;

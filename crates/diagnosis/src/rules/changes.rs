@@ -8,6 +8,7 @@ use seedbed_core::crd::{
 };
 use seedbed_core::machine::MachinePod;
 use seedbed_core::objects::marks::RolloutWindow;
+use seedbed_core::objects::names::ANNOTATION_APPROVE;
 use seedbed_core::pki::secret_names;
 use seedbed_core::rollout::PlanStep;
 
@@ -89,6 +90,7 @@ pub(super) fn of_control_plane(
             finding
         }
         _ if let Some(finding) = of_joining(machines) => finding,
+        _ if let Some(finding) = of_wave(facts) => finding,
         _ if is_explained => return None,
         _ if facts.is_reloading() => working("updating agents or certificates, without a restart"),
         Phase::Ready if lags => outdated(facts),
@@ -123,6 +125,33 @@ pub(super) fn of_joining(machines: &[Machine<'_>]) -> Option<Finding> {
         Cause::Joining,
         format!("waiting for {names} to join"),
     ))
+}
+
+/// A change waits for the cluster that this one follows.
+fn of_wave(facts: &Facts<'_>) -> Option<Finding> {
+    let waiting = facts.view.waiting()?;
+    let cause = match waiting.blocked {
+        Some(true) => Cause::LeaderMissing,
+        _ => Cause::AwaitingLeader,
+    };
+    let (name, approval) = (
+        facts.view.control_plane.name_any(),
+        format!("{ANNOTATION_APPROVE}={}", waiting.hash),
+    );
+    let skip = facts.shell.kubectl_in_namespace(&[
+        "annotate",
+        "controlplanes.seedbed.dev",
+        &name,
+        &approval,
+        "--overwrite",
+    ]);
+    let changes = joined(waiting.changes.iter().map(String::as_str))
+        .map(|names| format!("it changes {names}"));
+    Some(
+        Finding::new(cause, &waiting.message)
+            .because(changes)
+            .advise("to go on without waiting", skip),
+    )
 }
 
 fn outdated(facts: &Facts<'_>) -> Finding {
@@ -244,6 +273,7 @@ pub(super) fn of_pool(
         _ if let Some(step) = pool_step(pool) => Finding::new(Cause::RollingOut, step),
         _ if is_explained || facts.phase != Phase::Ready => return None,
         Phase::Ready => return None,
+        Phase::Changing if facts.view.waiting().is_some() => return None,
         Phase::Degraded => needs_person("is not ready"),
         _ => Finding::new(Cause::Working, format!("NodePool {name} is changing")).because(why),
     })

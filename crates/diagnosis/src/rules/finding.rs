@@ -71,6 +71,7 @@ causes! {
     Paused,
     Moved,
     AwaitingApproval,
+    LeaderMissing,
     DeliveryFailed,
     AwaitingMachines,
     AwaitingRestart,
@@ -93,6 +94,7 @@ causes! {
     EndpointChanging,
     CaExpiring,
     KubeconfigExpiring,
+    KubeconfigNotFilled,
     RestoreLeftOver,
     KeysNotSaved,
     Unprotected,
@@ -101,6 +103,7 @@ causes! {
     RollingOut,
     Rotating,
     Joining,
+    AwaitingLeader,
     Working,
 }
 

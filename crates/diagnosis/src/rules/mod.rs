@@ -218,6 +218,7 @@ fn findings(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Vec<Finding> {
                 .filter_map(|pool| changes::of_pool(facts, pool, machines)),
         );
         found.extend(upkeep::all(facts));
+        found.extend(upkeep::of_kubeconfigs(facts));
         found.extend(addons::all(facts));
         if !has_failing_pods {
             found.extend(of_components(facts, machines, has_failing_addon));

@@ -29,6 +29,28 @@ const KUBECONFIG_NOTICE: SignedDuration = SignedDuration::from_hours(31 * 24);
 /// How long pods may still be starting after a cluster has become ready.
 const PODS_STARTING: SignedDuration = SignedDuration::from_mins(1);
 
+/// The Secrets of `spec.kubeconfigs` that the operator cannot fill.
+pub(super) fn of_kubeconfigs(facts: &Facts<'_>) -> Vec<Finding> {
+    let rows = facts
+        .view
+        .status()
+        .into_iter()
+        .flat_map(|status| &status.kubeconfigs);
+    rows.filter(|row| row.message.is_some())
+        .map(|row| {
+            Finding::new(
+                Cause::KubeconfigNotFilled,
+                format!("Secret {} gets no credential", row.secret),
+            )
+            .because(&row.message)
+            .advise(
+                "correct that, or remove its entry from spec.kubeconfigs",
+                None,
+            )
+        })
+        .collect()
+}
+
 pub(super) fn all(facts: &Facts<'_>) -> Vec<Finding> {
     let (view, shell) = (facts.view, &facts.shell);
     let backed_up = Backups::of(view).and_then(|backups| backups.condition);

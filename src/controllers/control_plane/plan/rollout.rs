@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
+use seedbed_clients::own_image;
 use seedbed_core::bounds::Bound;
 use seedbed_core::crd::{self, EtcdCluster, RolloutStatus, RolloutStep};
 use seedbed_core::domain::{Machine, NodeName, untrusted};
@@ -11,7 +12,7 @@ use seedbed_core::objects::marks::Mark;
 use seedbed_core::resolve::control_plane::Resolved;
 use seedbed_core::resolve::control_plane::endpoint::Endpoints;
 use seedbed_core::rollout::group::{GroupMachine, MachineGroup, MemberState, Seed};
-use seedbed_core::rollout::{Facts, Upgrade, newest_shown, unsettled_etcd};
+use seedbed_core::rollout::{Facts, Upgrade, newest_shown, unsettled_etcd, wave};
 
 use super::alone::is_down;
 use super::missing::missing;
@@ -131,7 +132,7 @@ pub fn policy(
         ..facts
     };
     Quorum {
-        facts,
+        facts: wave::gate(object, own_image::get().as_deref(), facts),
         has_leftover: seed.has_leftover(),
     }
 }

@@ -73,6 +73,7 @@ struct InputVersions {
     control_plane: Option<(Option<String>, Option<i64>, Option<String>)>,
     /// Changes with the endpoint and the keys, which the status of the control plane records.
     following: Option<String>,
+    released_image: Option<String>,
     /// SHA-256 of the CAs and of what the spec refers to.
     ca: [u8; 32],
     agents_ca: [u8; 32],
@@ -120,6 +121,7 @@ impl InputVersions {
                 (found.uid(), found.metadata.generation, running)
             }),
             following: control_plane.and_then(following::hash),
+            released_image: observed.released_image().map(str::to_owned),
             ca: Sha256::digest(ca_pem).into(),
             agents_ca: Sha256::digest(agents_ca.map_or(&[][..], |ca| &ca.0)).into(),
             contents: observed.contents_digest,

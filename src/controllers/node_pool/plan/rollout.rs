@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Node;
+use seedbed_clients::own_image;
 use seedbed_clients::workload::{is_cordoned_by_us, is_node_ready};
 use seedbed_core::crd::RolloutStrategy;
 use seedbed_core::domain::{Cidr, NodeName, is_of_a_machine};
 use seedbed_core::machine::{Accounts, KnownRevisions};
 use seedbed_core::resolve::control_plane::endpoint::Endpoints;
 use seedbed_core::rollout::group::{GroupMachine, MachineGroup, NodeState, Role};
-use seedbed_core::rollout::{Closed, approved, workers};
+use seedbed_core::rollout::{Closed, approved, wave, workers};
 
 use super::answers::claimed_addresses;
 use super::{Facts, Members, WorkerConfigs, joined_for, revision_of};
@@ -139,6 +140,7 @@ pub fn policy(
             approved: approved(object),
             source: published.configs.source(),
             recorded: recorded.cloned().unwrap_or_default(),
+            closed: closed(facts),
             now: steady,
             watched,
             ..group.worker_facts(pool, facts.now)
@@ -147,13 +149,17 @@ pub fn policy(
     }
 }
 
-/// Set if no worker may begin because no maintenance window is open. `None`: one may, or Seedbed changes no workers.
+/// Set if no worker may begin because of a wave or a maintenance window. `None`: one may, or Seedbed changes no workers.
 pub fn closed(facts: &Facts<'_>) -> Option<Closed> {
     let rollout = &facts.pool.rollout;
     match rollout.strategy {
         RolloutStrategy::OnBoot => None,
         RolloutStrategy::InPlace | RolloutStrategy::Reprovision => {
-            Closed::at(&rollout.windows, facts.now)
+            let (observed, image) = (facts.observed, own_image::get());
+            let of_wave = observed.control_plane.as_ref().and_then(|control_plane| {
+                wave::closed(control_plane, Some(&observed.object), image.as_deref())
+            });
+            of_wave.or_else(|| Closed::at(&rollout.windows, facts.now))
         }
     }
 }

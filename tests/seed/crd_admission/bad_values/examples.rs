@@ -56,7 +56,7 @@ pub fn of(kind: &str) -> Vec<Value> {
                 "externalAddress": "203.0.113.41",
             });
             let spec = json!({
-                "machines": [machine], "machineConfig": references(), "rollout": {"drain": "Minor"}, "certificates": rotation(),
+                "machines": [machine], "machineConfig": references(), "rollout": {"drain": "Minor", "follows": {"name": "a", "soak": "1h"}}, "certificates": rotation(),
             });
             let stores = [json!({"volume": {}}), own_ca()]
                 .map(|store| json!({"backup": other_backup(store)}));
@@ -132,6 +132,7 @@ fn control_plane() -> Value {
         ],
         "excludeFromLoadBalancers": false,
         "podCheck": {"disabled": true},
+        "kubeconfigs": [{"format": "ArgoCD", "groups": ["a"], "secretRef": {"namespace": "a", "name": "a"}}],
         "agent": agent(),
         "apiServer": api_server,
         "backup": backup(),
@@ -158,7 +159,7 @@ fn control_plane() -> Value {
         "profile": "Standard",
         "rollout": {
             "strategy": "Reprovision", "approval": "Manual", "drain": "Minor", "driftPolicy": "Overwrite", "onDrainTimeout": "Wait", "reboot": reboot(),
-            "windows": windows(),
+            "windows": windows(), "follows": {"name": "a", "soak": "1h"},
         },
         "scheduler": component("kube-scheduler"),
         "taints": taints(),

@@ -1,11 +1,22 @@
 //! How changes reach running machines.
 
+use std::time::Duration;
+
 use crate::crd::{self, ControlPlaneSpec, RolloutStrategy};
 use crate::domain::Rollout;
 use crate::resolve::fields::{self, Checker};
 
 /// Checks `spec.rollout`, and applies its defaults.
 pub fn rollout(checker: &mut Checker, spec: &ControlPlaneSpec) -> Rollout {
+    if let Some(soak) = spec.follows().and_then(|follows| follows.soak.as_ref()) {
+        fields::duration(
+            checker,
+            "spec.rollout.follows.soak",
+            soak,
+            Duration::from_mins(1),
+            Duration::from_hours(2160),
+        );
+    }
     fields::rollout(checker, spec.rollout.as_ref(), spec.has_agent())
 }
 

@@ -47,6 +47,7 @@ pub fn rollout(checker: &mut Checker, spec: &NodePoolSpec) -> (Rollout, usize) {
         on_drain_timeout: given.on_drain_timeout,
         drift_policy: given.drift_policy,
         reboot: given.reboot,
+        follows: None,
     };
     let is_open = spec.machines.is_none();
     // Changes in open pools are refused below, so do not ask for agents as well.

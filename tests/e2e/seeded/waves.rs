@@ -1,0 +1,211 @@
+//! `staging` and `production` get the same commits, and Argo CD gets a credential for `production`.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::{Value, json};
+use testbed::agent;
+use testbed::stage::NAMESPACE;
+use testbed::wait::block_until;
+
+use crate::cluster::Cluster;
+use crate::renewal::bring_up_with;
+use crate::reprovision::{wait_failed, wait_idle};
+use crate::stage::{MACHINES_LIMIT, MachineStage, SEED_LIMIT, machine, tell};
+
+const SOAK: Duration = Duration::from_mins(1);
+
+/// Returns the follower.
+pub fn found(stage: &MachineStage) -> Result<Cluster<'_>> {
+    let found = |name, number, follows: Value| {
+        let (machine, address) = machine(number);
+        let (cluster, _) = bring_up_with(stage, name, |spec| {
+            let own = json!({"replicas": 1, "endpoint": null, "machines": [{"name": machine, "address": address}],
+                "rollout": {"strategy": "InPlace", "follows": follows}, "podCheck": {"disabled": true}});
+            json_patch::merge(spec, &own);
+        })?;
+        anyhow::Ok(cluster)
+    };
+    found("staging", 1, Value::Null)?;
+    found("production", 2, json!({"name": "staging", "soak": "1m"}))
+}
+
+/// The follower gets it first.
+fn commit(follower: &Cluster, spec: &Value) -> Result<()> {
+    ["production", "staging"]
+        .iter()
+        .try_for_each(|name| follower.stage.patch("controlplane", name, spec))
+}
+
+/// Approves what a cluster asks for, such as the restart of its only server.
+fn approve(cluster: &Cluster) -> Result<()> {
+    let hash = block_until("a question", MACHINES_LIMIT, || {
+        let rollout = cluster.status()?["rollout"].take();
+        ensure!(rollout["phase"] == "AwaitingApproval", "{rollout}");
+        Ok(rollout["plan"]["hash"]
+            .as_str()
+            .context("no plan")?
+            .to_owned())
+    })?;
+    annotate(cluster, &hash)
+}
+
+fn annotate(cluster: &Cluster, hash: &str) -> Result<()> {
+    let approval = format!("seedbed.dev/approve={hash}");
+    cluster
+        .stage
+        .kubectl(&[
+            "-n",
+            NAMESPACE,
+            "annotate",
+            "--overwrite",
+            "controlplanes.seedbed.dev",
+            &cluster.name,
+            &approval,
+        ])
+        .map(drop)
+}
+
+/// The manifests of the follower's server.
+fn manifests(follower: &Cluster) -> Result<String> {
+    follower
+        .stage
+        .named("cp-2")?
+        .shell_output("cat /etc/kubernetes/manifests/*")
+}
+
+pub fn wrong_changes(follower: &Cluster) -> Result<()> {
+    let (leader, before) = (
+        Cluster::new(follower.stage, "staging"),
+        manifests(follower)?,
+    );
+    let stays_out = || {
+        std::thread::sleep(SOAK + SOAK / 4);
+        let status = follower.status()?;
+        tell("waves", &status["wave"]["waiting"].to_string());
+        ensure!(
+            status["wave"]["waiting"]["message"].is_string()
+                && status["wave"]["waiting"]["until"].is_null()
+        );
+        ensure!(
+            status["rollout"]["phase"] != "AwaitingApproval" && manifests(follower)? == before,
+            "{status:#}"
+        );
+        Ok(())
+    };
+    let arguments =
+        follower.stage.get("controlplane", "staging")?["spec"]["apiServer"]["extraArgs"].take();
+    commit(
+        follower,
+        &json!({"apiServer": {"extraArgs": [{"name": "max-requests-inflight", "value": "-1"}]}}),
+    )?;
+    approve(&leader)?;
+    wait_failed(&leader, MACHINES_LIMIT)?;
+    stays_out()?;
+
+    commit(
+        follower,
+        &json!({"apiServer": {"extraArgs": arguments}, "agent": {"image": "seedbed.invalid/missing:1"}}),
+    )?;
+    stays_out()?;
+    let trials = follower.kubectl(&["get", "pods", "-n", "kube-system", "-o", "name"])?;
+    ensure!(!trials.contains("agent-trial"), "{trials}");
+    commit(follower, &json!({"agent": agent::enabled()}))?;
+    wait_idle(&leader, MACHINES_LIMIT).and_then(|()| wait_idle(follower, MACHINES_LIMIT))?;
+    // Its agent would do this after ten minutes, and until then the leader has a finding.
+    let server = follower.stage.named("cp-1")?;
+    server
+        .shell_output("rm -f /etc/kubernetes/manifests/seedbed-agent-trial.yaml")
+        .map(drop)
+}
+
+pub fn sound_change(follower: &Cluster) -> Result<()> {
+    let leader = Cluster::new(follower.stage, "staging");
+    commit(
+        follower,
+        &json!({"scheduler": {"extraArgs": [{"name": "v", "value": "3"}]}}),
+    )?;
+    approve(&leader)?;
+    wait_idle(&leader, MACHINES_LIMIT)?;
+    let began = Instant::now();
+    approve(follower)?;
+    ensure!(
+        began.elapsed() > SOAK * 3 / 4,
+        "it asked after {:?}",
+        began.elapsed()
+    );
+    wait_idle(follower, MACHINES_LIMIT)?;
+    ensure!(manifests(follower)?.contains("--v=3"));
+    Ok(())
+}
+
+/// With the manual's objects, and so with no other right than theirs.
+pub fn argo_cd(cluster: &Cluster) -> Result<()> {
+    let stage = cluster.stage;
+    let manual = std::fs::read_to_string(testbed::checkout().join("docs/gitops.md"))?;
+    let mut blocks = manual
+        .split("```yaml\n")
+        .filter_map(|rest| Some(rest.split_once("```")?.0));
+    let block = blocks
+        .find(|block| block.contains("format: ArgoCD"))
+        .context("the manual has no example")?;
+    stage.kubectl(&["create", "namespace", "argocd"])?;
+    for object in serde_saphyr::from_multiple::<Value>(
+        &block.replace("clusters/prod", "clusters/production"),
+    )? {
+        match object["kind"] == "ControlPlane" {
+            true => stage.patch("controlplane", &cluster.name, &object["spec"])?,
+            false => stage.apply_object(&object)?,
+        }
+    }
+    let old = block_until("the credential", SEED_LIMIT, || kubeconfig(stage))?;
+    connects(stage, &old)?;
+
+    let rotation =
+        json!({"after": format!("{:.0}", jiff::Timestamp::now()), "keys": ["ClusterCA"]});
+    stage.patch(
+        "controlplane",
+        &cluster.name,
+        &json!({"certificates": {"rotation": rotation}}),
+    )?;
+    block_until("the end of the old credential", MACHINES_LIMIT, || {
+        let status = cluster.status()?;
+        let (rollout, rotation) = (&status["rollout"], &status["certificates"]["rotation"]);
+        let asked = rollout["plan"]["hash"]
+            .as_str()
+            .filter(|_| rollout["phase"] == "AwaitingApproval");
+        if let Some(hash) = asked.or(rotation["hash"].as_str()) {
+            annotate(cluster, hash)?;
+        }
+        ensure!(rotation.is_null(), "{rotation}");
+        connects(stage, &kubeconfig(stage)?)?;
+        ensure!(connects(stage, &old).is_err(), "it still works");
+        Ok(())
+    })
+}
+
+/// The content of Argo CD's Secret, as a kubeconfig.
+fn kubeconfig(stage: &MachineStage) -> Result<Value> {
+    let secret: Value = stage
+        .kubectl(&["-n", "argocd", "get", "secret", "prod", "-o", "json"])?
+        .parse()?;
+    let text = |key: &str| {
+        anyhow::Ok(String::from_utf8(
+            STANDARD.decode(secret["data"][key].as_str().context("it is empty")?)?,
+        )?)
+    };
+    let tls = text("config")?.parse::<Value>()?["tlsClientConfig"].take();
+    Ok(json!({
+        "current-context": "a", "contexts": [{"name": "a", "context": {"cluster": "a", "user": "a"}}],
+        "clusters": [{"name": "a", "cluster": {"server": text("server")?, "certificate-authority-data": tls["caData"]}}],
+        "users": [{"name": "a", "user": {"client-certificate-data": tls["certData"], "client-key-data": tls["keyData"]}}],
+    }))
+}
+
+fn connects(stage: &MachineStage, kubeconfig: &Value) -> Result<()> {
+    let file = stage.state.join("argo-cd.kubeconfig");
+    std::fs::write(&file, kubeconfig.to_string())?;
+    stage.seed.get_from(&file, "/api/v1/nodes").map(drop)
+}
