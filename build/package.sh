@@ -66,6 +66,9 @@ helm package "$work/chart" --destination "$out" >/dev/null
     components: [inputs | split(" ") | {type: "library", name: .[1], version: .[2], purl: "pkg:\(.[0])/\(.[1])@\(.[2] | @uri)"}]
 }' >"$out/$name.cdx.json"
 
+"$program" crds --json-schema "$work/schemas"
+pack "$work/schemas" "$out/seedbed-$version.schemas.tar"
+
 cp build/install.sh "$out"
 cd "$out"
 sha256sum seedbed-* install.sh >SHA256SUMS

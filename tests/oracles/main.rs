@@ -36,6 +36,7 @@ mod sample_configs;
 mod cloud_init_schema;
 mod configuration_types;
 mod ignition_schema;
+mod json_schemas;
 mod known_flags;
 mod kubeadm_cas;
 mod kubeadm_files;

@@ -112,7 +112,7 @@ fn the_files_of_a_release_publish_a_control_plane() -> Result<()> {
     progress::output(make.args(["dist", &format!("IMAGE={IMAGE}")]))?;
 
     let checked = shell(folder, "sha256sum --check SHA256SUMS")?;
-    assert_eq!(checked.lines().count(), 5, "{checked}");
+    assert_eq!(checked.lines().count(), 6, "{checked}");
     let cli = shell(folder, "tar -xf *.tar.gz && ./kubectl-seedbed --version")?;
     ensure!(cli.contains(&format!("{VERSION} (commit ")), "{cli}");
 

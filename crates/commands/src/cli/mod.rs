@@ -90,8 +90,7 @@ enum Command {
     JoinCommand(join_command::JoinCommand),
     Report(report::Report),
     Completion(completion::Completion),
-    /// Print the CustomResourceDefinitions, for kubectl apply.
-    Crds,
+    Crds(crds::Crds),
     /// Run the operator with the current kubeconfig, or as a pod.
     Operator(Box<Settings>),
     #[cfg(target_os = "linux")]
@@ -227,7 +226,7 @@ async fn carry_out(
         }
         #[cfg(target_os = "linux")]
         Command::OnMachine(_) => return Err("this command needs a process of its own".into()),
-        Command::Crds => crds::print()?,
+        Command::Crds(args) => crds::crds(&args)?,
         Command::Completion(args) => completion::completion(&args, Cli::command(), out)?,
         Command::Dashboard(args) => Box::pin(dashboard::dashboard(context, args, out)).await?,
         Command::Report(args) => Box::pin(report::report(context, args, out)).await?,

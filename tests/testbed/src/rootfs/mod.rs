@@ -323,7 +323,7 @@ pub(crate) fn cached(
 }
 
 /// The folder that a script of the testbed fills, unless it is in the cache. The script gets the folder, and then `arguments`.
-pub(crate) fn made_by(script: &str, arguments: &[&OsStr]) -> Result<PathBuf> {
+pub fn made_by(script: &str, arguments: &[&OsStr]) -> Result<PathBuf> {
     let path = checkout().join("tests/testbed").join(script);
     let name = path.file_stem().unwrap_or_default().to_string_lossy();
     let (text, given) = (fs::read_to_string(&path)?, format!("{arguments:?}"));
