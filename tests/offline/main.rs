@@ -45,6 +45,7 @@ mod machine_config;
 mod manifests_golden;
 mod metrics;
 mod operator_cli;
+mod plan_cli;
 mod presets;
 mod public_paths;
 mod render_cli;

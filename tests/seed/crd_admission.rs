@@ -207,7 +207,41 @@ async fn run(client: &Client, case: &Case) -> Result<()> {
         }
         door => bail!("there is no door {door}"),
     };
+    if case.door != "scale" {
+        agrees_with_plan(case, answer.is_ok()).await?;
+    }
     judge(case, answer)
+}
+
+/// `seedbed plan --old` refuses whatever the API server does, and no rule of the CRD refuses what it takes.
+async fn agrees_with_plan(case: &Case, is_accepted: bool) -> Result<()> {
+    let is_stored = ["bare", "full"].contains(&case.door);
+    let base = cases::base(case.kind, if is_stored { case.door } else { "new" });
+    let (old, new) = (
+        is_stored.then_some(&base),
+        changed(base.clone(), case.changes)?,
+    );
+    if is_accepted {
+        let broken = seedbed::cli::schema::broken_rules(&new, old);
+        ensure!(broken.is_empty(), "plan --old refuses it: {broken:?}");
+        return Ok(());
+    }
+    let (folder, owner) = (tempfile::tempdir()?, cases::base("cp", "prod"));
+    let [old, new] = [("old", old), ("new", Some(&new))].map(|(name, object)| {
+        let file = folder.path().join(name);
+        let written = std::fs::write(&file, json!({"apiVersion": "v1", "kind": "List", "items": Vec::from_iter([&owner].into_iter().chain(object))}).to_string());
+        written.map(|()| file.display().to_string())
+    });
+    let mut plan = tokio::process::Command::new(env!("CARGO_BIN_EXE_seedbed"));
+    let output = plan
+        .args(["plan", "--old", &old?, "-f", &new?])
+        .output()
+        .await?;
+    ensure!(
+        output.status.code() == Some(2),
+        "plan --old takes it: {output:?}"
+    );
+    Ok(())
 }
 
 fn judge(case: &Case, answer: kube::Result<()>) -> Result<()> {

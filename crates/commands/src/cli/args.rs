@@ -111,7 +111,7 @@ pub(super) struct StoreArgs {
     /// Read the backups in this directory, without a seed: a download that was made without --identity, or NAMESPACE/NAME on
     /// the operator's volume.
     #[arg(long, value_name = "DIRECTORY", conflicts_with = "files")]
-    directory: Option<PathBuf>,
+    pub directory: Option<PathBuf>,
 }
 
 impl StoreArgs {

@@ -8,7 +8,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::builder::styling::{AnsiColor, Style};
-use clap::{Args, ValueEnum};
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::{Arg, Args, ValueEnum};
 use console::measure_text_width;
 use seedbed_clients::runtime::clock::Clock;
 use seedbed_core::domain::is_invisible;
@@ -99,6 +100,14 @@ impl Answer {
 enum Format {
     Json,
     Yaml,
+    #[value(skip)]
+    Markdown,
+}
+
+/// Lets `--output` of a command take `markdown`, for which its text is that.
+pub(super) fn with_markdown(output: Arg) -> Arg {
+    let format = |name: String| Format::from_str(&name, false).unwrap_or(Format::Markdown);
+    output.value_parser(PossibleValuesParser::new(["json", "yaml", "markdown"]).map(format))
 }
 
 // No doc comment: clap would take it for the help of the command.
@@ -114,12 +123,17 @@ impl Output {
         self.output.is_none()
     }
 
+    pub(super) fn is_markdown(&self) -> bool {
+        matches!(self.output, Some(Format::Markdown))
+    }
+
     fn written(&self, answer: &Answer) -> Result<String, Box<dyn Error>> {
         let has_no_colour = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
         Ok(match self.output {
             None => for_stdout(answer.text.written(is_screen() && !has_no_colour)),
             Some(Format::Json) => escaped(&serde_json::to_string_pretty(&answer.data)?) + "\n",
             Some(Format::Yaml) => printable(&to_yaml(&answer.data)?),
+            Some(Format::Markdown) => answer.text.written(false),
         })
     }
 
@@ -178,7 +192,7 @@ impl Output {
     fn update(&self, answer: &Answer, last_text: &mut String) -> Result<String, Box<dyn Error>> {
         let written = self.written(answer)?;
         Ok(match self.output {
-            None => {
+            None | Some(Format::Markdown) => {
                 let before = std::mem::replace(last_text, written + &answer.progress());
                 new_lines(last_text, &before)
             }

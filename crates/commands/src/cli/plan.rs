@@ -1,5 +1,7 @@
 //! `seedbed plan`: what a manifest would change, and how far the rollout of a change is.
 
+mod commit;
+
 use std::collections::BTreeSet;
 use std::error::Error;
 use std::io::Write;
@@ -17,10 +19,11 @@ use seedbed_diagnosis::Outcome;
 use serde_json::{Value, json};
 
 use super::manifest;
-use super::output::{Answer, Output, Text, Title, Tone};
+use super::output::{Answer, Output, Text, Title, Tone, with_markdown};
 use super::seed::{self, Owner};
 use crate::context::Context;
 use crate::ops::apply::Unnoted;
+use crate::ops::commit::ChangeKind;
 use crate::ops::compare::stored;
 use crate::ops::plan::{NO_WAY_BACK, View, exit_code, outcome, resolved, text};
 use crate::ops::review::{Change, Seen};
@@ -37,10 +40,14 @@ use crate::ops::state::State;
 ///
 /// Uses the current kubeconfig. docs/upgrades.md explains the rules.
 ///
+/// With --old, it needs no cluster: it compares two sets of files with any number of clusters, as for a pull request, and
+/// assumes healthy machines. It then exits with 0, with 1 for a change that --fail-on names, or with 2 if the seed would refuse one.
+///
 /// Exit code: 0 when every machine is up to date; 1 while machines are changed or wait for a maintenance window, or the plan
 /// has to be approved; 2 when the change failed on a machine, when another problem blocks the rollout, or when the
 /// object cannot be read.
 #[derive(Args)]
+#[command(mut_arg("output", with_markdown))]
 pub(super) struct Plan {
     /// Name of a ControlPlane, EtcdCluster or NodePool. If a NodePool has the name of its ControlPlane, both are shown.
     /// Default: the only cluster; with --file, all in the manifest, and the NodePools of its ControlPlanes.
@@ -49,6 +56,14 @@ pub(super) struct Plan {
     /// Manifest with the object as it is to be. Can be given several times; "-" reads standard input.
     #[arg(short, long = "file", alias = "filename", value_name = "FILE")]
     files: Vec<PathBuf>,
+
+    /// File or directory with the objects as they were. Can be given several times, and --file then takes directories, too.
+    #[arg(long, value_name = "FILE", requires = "files", conflicts_with_all = ["name", "namespace"])]
+    old: Vec<PathBuf>,
+
+    /// With --old: exit with 1 if a change is of one of these kinds, separated by commas.
+    #[arg(long, value_name = "KIND", value_delimiter = ',', requires = "old")]
+    fail_on: Vec<ChangeKind>,
 
     /// Namespace. Default: the current context's, or else the only one that fits.
     #[arg(short, long)]
@@ -68,7 +83,17 @@ pub(super) async fn plan(
     args: Plan,
     out: &mut impl Write,
 ) -> Result<ExitCode, Box<dyn Error>> {
-    if !args.files.is_empty() {
+    if !args.old.is_empty() {
+        let answer = commit::answer(
+            [&args.old, &args.files],
+            &args.fail_on,
+            args.output.is_markdown(),
+            context.clock.now(),
+        )?;
+        return args.output.print(&answer, out);
+    } else if args.output.is_markdown() {
+        return Err("--output markdown needs --old; add that, or choose json or yaml".into());
+    } else if !args.files.is_empty() {
         return args.output.print(&of_manifest(context, &args).await?, out);
     }
     let (client, namespace, name) =

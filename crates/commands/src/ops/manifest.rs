@@ -4,7 +4,7 @@ mod keys;
 mod repeated;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
@@ -29,7 +29,7 @@ use serde_json::{Value, json};
 use self::repeated::Repeated;
 use super::input;
 
-const API_VERSION: &str = "seedbed.dev/v1alpha1";
+pub(crate) const API_VERSION: &str = "seedbed.dev/v1alpha1";
 
 const KINDS: [&str; 4] = ["ControlPlane", "EtcdCluster", "NodePool", "EtcdRestore"];
 
@@ -123,31 +123,50 @@ pub(crate) fn as_written(paths: &[PathBuf]) -> Result<Manifest, ManifestError> {
 pub(crate) fn parse(
     files: impl IntoIterator<Item = Result<(String, Vec<u8>), ManifestError>>,
 ) -> Result<Manifest, ManifestError> {
-    let mut manifest = Manifest::default();
-    let (mut others, mut paths) = (Vec::new(), Vec::new());
+    let (mut all, mut paths) = (Vec::new(), Vec::new());
     for file in files {
         let (name, text) = file?;
-        paths.push(name.clone());
-        for document in documents(&name, text)? {
-            if document["apiVersion"] == API_VERSION {
-                let known: ObjectMeta =
-                    json_text::from_value(&document["metadata"]).unwrap_or_default();
-                manifest.skip_unknown(&document, &json!({"metadata": known}), "metadata");
+        all.extend(documents(&name, text)?);
+        paths.push(name);
+    }
+    of_documents(all, &paths)
+}
+
+/// The documents in a file; `-` is standard input.
+pub(crate) fn documents_in(path: &Path) -> Result<Vec<Value>, ManifestError> {
+    let text = input::read(path, Bound::ManifestBytes);
+    let name = input::name(path);
+    documents(
+        &name,
+        text.map_err(|error| ManifestError::Read(name.clone(), error))?,
+    )
+}
+
+/// Parses the documents of the files with these names.
+pub(crate) fn of_documents(
+    documents: Vec<Value>,
+    paths: &[String],
+) -> Result<Manifest, ManifestError> {
+    let (mut manifest, mut others) = (Manifest::default(), Vec::new());
+    for document in documents {
+        if document["apiVersion"] == API_VERSION {
+            let known: ObjectMeta =
+                json_text::from_value(&document["metadata"]).unwrap_or_default();
+            manifest.skip_unknown(&document, &json!({"metadata": known}), "metadata");
+        }
+        match (&document["apiVersion"], document["kind"].as_str()) {
+            (version, Some("ControlPlane")) if version == API_VERSION => {
+                manifest.control_planes.push(own(&document)?);
             }
-            match (&document["apiVersion"], document["kind"].as_str()) {
-                (version, Some("ControlPlane")) if version == API_VERSION => {
-                    manifest.control_planes.push(own(&document)?);
-                }
-                (version, Some("EtcdCluster")) if version == API_VERSION => {
-                    manifest.etcd_clusters.push(own(&document)?);
-                }
-                (version, Some("NodePool")) if version == API_VERSION => {
-                    manifest.node_pools.push(own(&document)?);
-                }
-                _ => {
-                    is_foreign(&document)?;
-                    others.push(document);
-                }
+            (version, Some("EtcdCluster")) if version == API_VERSION => {
+                manifest.etcd_clusters.push(own(&document)?);
+            }
+            (version, Some("NodePool")) if version == API_VERSION => {
+                manifest.node_pools.push(own(&document)?);
+            }
+            _ => {
+                is_foreign(&document)?;
+                others.push(document);
             }
         }
     }
@@ -169,7 +188,7 @@ pub(crate) fn parse(
 }
 
 /// Checks that a document is not meant to be one of Seedbed's objects. It would be skipped, as if it had been deleted.
-fn is_foreign(document: &Value) -> Result<(), ManifestError> {
+pub(crate) fn is_foreign(document: &Value) -> Result<(), ManifestError> {
     let [version, kind] =
         ["/apiVersion", "/kind"].map(|field| untrusted(&text(document, field), 64));
     let distance = |own: &&str| strsim::osa_distance(&own.to_lowercase(), &kind.to_lowercase());
@@ -484,7 +503,7 @@ fn with_fix(error: &serde_path_to_error::Error<serde_json::Error>) -> String {
     format!("{error}; {fix}")
 }
 
-fn text(document: &Value, pointer: &str) -> String {
+pub(crate) fn text(document: &Value, pointer: &str) -> String {
     let text = document.pointer(pointer).and_then(Value::as_str);
     text.unwrap_or_default().to_owned()
 }

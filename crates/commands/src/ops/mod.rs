@@ -14,6 +14,7 @@ pub(crate) mod backups;
 #[cfg(test)]
 mod bound_tests;
 pub(crate) mod cluster;
+pub(crate) mod commit;
 pub(crate) mod compare;
 pub(crate) mod completion;
 pub(crate) mod connect;

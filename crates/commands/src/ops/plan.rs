@@ -44,6 +44,7 @@ pub(crate) fn predict(
             }
         }
     }
+    let new = &once_upgraded(new);
     for object in &new.node_pools {
         // A pool changes with its ControlPlane.
         if is_meant(object.name_any(), true) {
@@ -51,6 +52,18 @@ pub(crate) fn predict(
         }
     }
     Ok(views)
+}
+
+/// The objects once each control plane runs its version, which is when its workers follow.
+pub(crate) fn once_upgraded(manifest: &Manifest) -> Manifest {
+    let mut upgraded = manifest.clone();
+    for object in &mut upgraded.control_planes {
+        let status = object.status.as_mut();
+        if let Some(version) = status.and_then(|status| status.version.as_mut()) {
+            version.clone_from(&object.spec.version);
+        }
+    }
+    upgraded
 }
 
 /// A change that the API server refuses has no plan.

@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use self::fields::Field;
 pub(crate) use self::fields::Seen;
 pub(crate) use self::machines::Machines;
-use self::marks::Mark;
+pub(crate) use self::marks::Mark;
 use super::apply::{self, Unnoted};
 use super::compare::stored;
 use super::manifest::Manifest;
@@ -99,7 +99,7 @@ impl Change {
     }
 
     /// A line for each addon that the cluster has with other content.
-    fn addons(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn addons(&self) -> impl Iterator<Item = String> {
         let specs = self.old.control_planes.iter().map(|it| &it.spec);
         let mut known = Vec::from_iter(specs.flat_map(|it| it.enabled_addons()));
         known.retain(|it| it.policy != Some(AddonPolicy::Once));
@@ -149,6 +149,11 @@ struct Object {
 impl Review {
     pub(crate) fn is_empty(&self) -> bool {
         self.objects.is_empty()
+    }
+
+    pub(crate) fn marks(&self) -> impl Iterator<Item = Mark> {
+        let fields = self.objects.iter().flat_map(|object| &object.fields);
+        fields.flat_map(|(_, marks)| marks).copied()
     }
 
     /// What to ask before the change is made. `None`: nothing is marked.

@@ -11,6 +11,8 @@ use seedbed_core::crd::all_crds;
 use seedbed_core::domain::show;
 use serde_json::Value;
 
+pub use super::commit::refusals::broken_rules;
+
 /// The schema of each kind's spec.
 static SPECS: LazyLock<Vec<(String, Value)>> = LazyLock::new(|| {
     let specs = all_crds().into_iter().map(|crd| {

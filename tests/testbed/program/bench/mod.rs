@@ -12,6 +12,7 @@
 //! - `idle`, `idle_agents`: cost of a settled operator, without and with many agents
 //! - `fleet`: `seedbed status -A`, the dashboard and a scrape, with the same control planes
 //! - `tokens`: tokens of many node pools, with `probe` for control planes meanwhile
+//! - `commit`: `seedbed plan --old` for many clusters
 //! - `footprint`: the binary and the PKI
 //! - `etcd_scale`: many etcd clusters
 //! - `rollout`: a change of running machines while clients use the cluster
@@ -27,6 +28,7 @@
 mod adopt;
 mod backup;
 mod bring_up;
+mod commit;
 mod delivery;
 mod etcd_double;
 mod etcd_scale;
@@ -102,6 +104,8 @@ pub enum Benchmark {
     Workloads,
     /// Size of the program, and time to issue the certificates of a control plane.
     Footprint,
+    /// `seedbed plan --old` for 20 and for 200 clusters.
+    Commit,
 }
 
 /// What to measure, and how often.
@@ -151,6 +155,9 @@ pub fn bench(arguments: &Arguments) -> Result<()> {
 fn measure(arguments: &Arguments, report: &mut Report) -> Result<()> {
     if arguments.includes(Benchmark::Footprint) {
         footprint::measure(report)?;
+    }
+    if arguments.includes(Benchmark::Commit) {
+        commit::measure(report)?;
     }
     if arguments.includes(Benchmark::Latency) {
         on_a_stage(|stage| publish::latency(stage, arguments.tries, report))?;

@@ -21,7 +21,7 @@ const LIMIT: Duration = Duration::from_secs(120);
 pub async fn some(client: &Client, name: &str, count: usize) -> Result<Vec<Duration>> {
     let mut times = Vec::new();
     for number in 0..=count {
-        times.push(one(client, name, number).await?);
+        times.push(Box::pin(one(client, name, number)).await?);
     }
     times.remove(0);
     Ok(times)
@@ -36,7 +36,7 @@ pub async fn meanwhile(
     let mut ended = pin!(ended);
     let mut times = Vec::new();
     while times.is_empty() || ended.try_recv() == Err(oneshot::error::TryRecvError::Empty) {
-        times.push(one(client, name, times.len()).await?);
+        times.push(Box::pin(one(client, name, times.len())).await?);
     }
     Ok(times)
 }

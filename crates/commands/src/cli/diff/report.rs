@@ -29,14 +29,15 @@ struct Found {
 }
 
 /// The differences, and which machines have to boot again; empty if there are none. `leaving` is
-/// how many machines each object has too many.
+/// how many machines each object has too many. `beside_files` says what else differs, and `refusals` why nothing would happen.
 pub(super) fn report(
-    old: &[Rendered],
-    new: &[Rendered],
+    [old, new]: [&[Rendered]; 2],
     leaving: &BTreeMap<String, usize>,
+    beside_files: String,
+    refusals: &[String],
 ) -> String {
-    let mut text = String::new();
-    let (mut reboots, mut brought) = (Vec::new(), Vec::new());
+    let mut text = beside_files;
+    let (mut reboots, mut brought, mut added) = (Vec::new(), Vec::new(), Vec::new());
     for object in new {
         let title = object.title();
         let machines = list(&names(object));
@@ -51,7 +52,13 @@ pub(super) fn report(
                         "{title}: {count} of {machines} will leave; the operator chooses\n"
                     );
                 }
-                for (machines, all) in [(booting, &mut reboots), (running, &mut brought)] {
+                let (known, mut joining) = (names(before), names(object));
+                joining.retain(|name| !known.contains(name));
+                for (machines, all) in [
+                    (booting, &mut reboots),
+                    (running, &mut brought),
+                    (joining, &mut added),
+                ] {
                     if !machines.is_empty() {
                         all.push(format!("{} ({title})", machines.join(", ")));
                     }
@@ -62,6 +69,12 @@ pub(super) fn report(
     for object in old.iter().filter(|one| counterpart(new, one).is_none()) {
         text += &format!("{} is gone\n", object.title());
     }
+    if !refusals.is_empty() {
+        return printable(&format!(
+            "{text}The seed refuses this, so nothing changes:\n  {}\n",
+            refusals.join("\n  ")
+        ));
+    }
     if !brought.is_empty() {
         text += &format!(
             "Changed by their agents while they run: {}\n",
@@ -70,6 +83,7 @@ pub(super) fn report(
     }
     if !text.is_empty() {
         text += &match reboots.as_slice() {
+            [] if !added.is_empty() => format!("To be set up: {}\n", added.join("; ")),
             [] => "No machine has to boot again.\n".to_owned(),
             _ => format!("To boot again from new user data: {}\n", reboots.join("; ")),
         };

@@ -54,7 +54,7 @@ fn apply(differs: Value) -> String {
     complete(&mut new, &old);
     assert_eq!((old.control_planes.len(), old.node_pools.len()), (1, 1));
     assert_eq!((old.etcd_clusters.len(), new.node_pools.len()), (1, 1));
-    compare(&old, &new).unwrap()
+    compare(&old, &new, &[]).unwrap()
 }
 
 #[test]
@@ -83,7 +83,7 @@ fn members_that_come_are_named_and_those_that_go_are_counted() {
     let said = apply(json!({"spec": {"replicas": 5, "machines": more}}));
     assert_eq!(
         said,
-        "ControlPlane prod: new: cp-2, cp-5\nNo machine has to boot again.\n"
+        "ControlPlane prod: new: cp-2, cp-5\nTo be set up: cp-2, cp-5 (ControlPlane prod)\n"
     );
 }
 
@@ -101,7 +101,7 @@ fn no_machine_has_to_boot_for_what_its_agent_brings() {
         };
         let old = side(&object);
         json_patch::merge(&mut object, &json!({"spec": differs}));
-        let said = compare(&old, &side(&object)).unwrap();
+        let said = compare(&old, &side(&object), &[]).unwrap();
         said.lines().last().unwrap().to_owned()
     };
     let argument = json!({"apiServer": {"extraArgs": [{"name": "v", "value": "4"}]}});

@@ -97,6 +97,13 @@ impl View {
         })
     }
 
+    /// Whether something restarts on a machine. Only that has a class, and so anything that clients notice.
+    pub(crate) fn restarts(&self) -> bool {
+        self.status
+            .as_ref()
+            .is_some_and(|status| !status.noticed.is_empty())
+    }
+
     /// A line with a bar; empty without a rollout.
     pub fn progress_line(&self) -> String {
         const WIDTH: usize = 24;

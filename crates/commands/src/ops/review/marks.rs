@@ -11,7 +11,7 @@ use super::fields::{Field, Seen};
 
 /// The names are in JSON, so they never change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub(super) enum Mark {
+pub(crate) enum Mark {
     Removal,
     Downgrade,
     Endpoint,
