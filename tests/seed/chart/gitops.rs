@@ -26,6 +26,50 @@ fn kustomized(folder: &Path) -> Result<String> {
     progress::output(kubectl.arg("kustomize").arg(folder))
 }
 
+#[test]
+fn the_workflow_shows_a_commit_and_fails_on_a_downgrade() -> Result<()> {
+    let workflow = documents(".github/workflows/plan.yaml")?.remove(0);
+    let step = workflow["jobs"]["plan"]["steps"][2]["run"]
+        .as_str()
+        .context("no step")?;
+    let programs = [
+        build::program(Component::Kubernetes, "kubectl")?,
+        env!("CARGO_BIN_EXE_seedbed").into(),
+    ];
+    let [kubectl, seedbed] = programs
+        .each_ref()
+        .map(|program| program.with_file_name("").display().to_string());
+    for (version, code, verdict) in [
+        ("v1.37.4", 0, "Changed clusters: 2 of 2.**"),
+        ("v1.37.2", 1, "fails on: Downgrade"),
+        ("v1.34.3", 2, "would refuse 2"),
+    ] {
+        let folder = tempfile::tempdir()?;
+        let script = format!(
+            "cp -r {} repository; cd repository; git init -q; git add .
+            commit() {{ git -c user.name=a -c user.email=a@example.net commit -qam a; }}
+            commit; sed -i 's/version: v1.*/version: {version}/' base/control-plane.yaml; commit\n{step}",
+            path("").display()
+        );
+        let summary = folder.path().join("summary");
+        let mut bash = Command::new("bash");
+        bash.args(["-eo", "pipefail", "-c", &script])
+            .current_dir(&folder)
+            .env("RUNNER_TEMP", folder.path());
+        bash.env(
+            "PATH",
+            format!("{seedbed}:{kubectl}:{}", std::env::var("PATH")?),
+        );
+        let output = bash.env("GITHUB_STEP_SUMMARY", &summary).output()?;
+        ensure!(
+            output.status.code() == Some(code)
+                && std::fs::read_to_string(summary)?.contains(verdict),
+            "{output:?}"
+        );
+    }
+    Ok(())
+}
+
 /// Kustomize breaks the base64 of a generated Secret into lines, and gives the Secret another name.
 #[test]
 fn a_generated_secret_reaches_the_machines() -> Result<()> {

@@ -10,4 +10,4 @@ spec:
   - {name: cp-3, address: 10.20.0.13}
   - {name: cp-4, address: 10.20.0.14}    # a spare
   rollout:
-    approval: Manual
+    follows: {name: staging-cluster, soak: 24h}
