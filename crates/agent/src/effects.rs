@@ -13,23 +13,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures::future::join_all;
-use kube::config::{AuthInfo, KubeConfigOptions, Kubeconfig};
-use kube::{Client, Config};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use self::operator_pod::OperatorPod;
+use super::api_server::{ApiServer, Failure, get};
 use super::journal::Journal;
-use super::{Settings, disk, restart};
-use crate::bounds::Bound;
-use crate::domain::untrusted;
+use super::{Settings, disk};
 use crate::machine::{MachinePod, RestartStep};
 
 /// Name of the [`Baseline`] in the agent's state folder.
 const NOTE: &str = "effects.json";
-/// Every server has it, unlike `admin.conf`. It may list everything, and get the tokens of controllers.
-const KUBECONFIG: &str = "/etc/kubernetes/controller-manager.conf";
 const PODS: &str = "/var/lib/kubelet/pods";
 /// What Seedbed encrypts. The selector matches nothing, so the API server has to read all of them, and sends none.
 const STORED: [(&str, &str); 2] = [
@@ -37,7 +31,6 @@ const STORED: [(&str, &str); 2] = [
     ("ConfigMaps", "/api/v1/configmaps?labelSelector=a,!a"),
 ];
 const MOST_TOKENS: usize = 64;
-const CALL: Duration = Duration::from_secs(10);
 /// An API server that has just started may be filling its caches, and a kubelet may have yet to remove a deleted pod's token.
 const ATTEMPTS: u32 = 10;
 const PAUSE: Duration = Duration::from_secs(2);
@@ -103,44 +96,7 @@ pub(super) async fn check(settings: &Settings, change: &str) -> Result<(), Strin
     judged.map_err(|loss| format!("with its new files, kube-apiserver {loss}"))
 }
 
-struct ApiServer {
-    config: Config,
-    client: Client,
-}
-
-/// Why a request has failed.
-struct Failure {
-    /// `None`: there was no answer.
-    code: Option<u16>,
-    message: String,
-}
-
-impl Failure {
-    /// Whether the API server does not know the client. Certificates are no matter of a change's effects: a rotation may have
-    /// revoked a kubeconfig that somebody has edited.
-    fn is_unauthenticated(&self) -> bool {
-        self.code == Some(401)
-    }
-}
-
 impl ApiServer {
-    async fn of_machine(settings: &Settings) -> Option<Self> {
-        let at = restart::probe(MachinePod::ApiServer, settings)?.at;
-        let kubeconfig = Kubeconfig::read_from(disk::place(Path::new(KUBECONFIG))).ok()?;
-        let config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await;
-        let mut config = config.ok()?;
-        config.cluster_url = format!("https://{at}").parse().ok()?;
-        config.tls_server_name = Some("kubernetes".to_owned());
-        config.proxy_url = None;
-        config.default_retry = false;
-        Self::new(config)
-    }
-
-    fn new(config: Config) -> Option<Self> {
-        let client = Client::try_from(config.clone()).ok()?;
-        Some(Self { config, client })
-    }
-
     async fn baseline(&self, pods: &Path) -> Baseline {
         let mut found = Baseline::default();
         // One that is down has nothing to lose, and its repair should not wait.
@@ -224,13 +180,6 @@ impl ApiServer {
         let client = self.with_token(fs::read_to_string(path).ok()?)?;
         Some(get(&client, "/api").await.map(drop))
     }
-
-    fn with_token(&self, token: String) -> Option<Client> {
-        let mut config = self.config.clone();
-        config.auth_info = AuthInfo::default();
-        config.auth_info.token = Some(token.into());
-        Client::try_from(config).ok()
-    }
 }
 
 /// The tokens that the kubelet keeps for the API, which admission has added to the pods.
@@ -249,26 +198,6 @@ async fn patiently<T, F: Future<Output = Result<T, String>>>(attempt: impl Fn() 
         }
     }
     attempt().await
-}
-
-async fn get(client: &Client, path: &str) -> Result<Value, Failure> {
-    call(client, http::Method::GET, path, None).await
-}
-
-async fn call(client: &Client, method: http::Method, path: &str, body: Option<&Value>) -> Result<Value, Failure> {
-    let failure = |code, message: &str| Failure {
-        code,
-        message: untrusted(message, Bound::RowMessage.limit() / 4),
-    };
-    let request = http::Request::builder().method(method).uri(path).header(http::header::CONTENT_TYPE, "application/json");
-    let request = request.body(body.map(Value::to_string).unwrap_or_default().into_bytes());
-    let request = request.map_err(|error| failure(None, &error.to_string()))?;
-    match timeout(CALL, client.request(request)).await {
-        Ok(Ok(answer)) => Ok(answer),
-        Ok(Err(kube::Error::Api(status))) => Err(failure(Some(status.code), &status.message)),
-        Ok(Err(error)) => Err(failure(None, &error.to_string())),
-        Err(_) => Err(failure(None, "no answer")),
-    }
 }
 
 #[cfg(test)]

@@ -38,6 +38,7 @@ use seedbed_core::bounds;
 // Only machines run the rest.
 cfg_select! {
     target_os = "linux" => {
+        mod api_server;
         mod backups;
         mod changes;
         mod checkpoints;

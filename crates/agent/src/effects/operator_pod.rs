@@ -8,12 +8,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::{ApiServer, Failure, call, get, patiently};
+use super::patiently;
+use crate::api_server::{ApiServer, Failure, call, get};
 use crate::bounds::Bound;
 use crate::domain::{elements, sha256_hex, untrusted};
 
 const DEPLOYMENTS: &str = "/apis/apps/v1/deployments?labelSelector=app.kubernetes.io/name=seedbed&limit=1";
-const TOKEN: &str = "/api/v1/namespaces/kube-system/serviceaccounts/replicaset-controller/token";
+/// The controller that creates the operator's pods.
+const CREATOR: &str = "replicaset-controller";
 /// The kubelet may wait a minute before it tries its API server again.
 const LOOKS: u32 = 90;
 const PAUSE: Duration = Duration::from_secs(1);
@@ -28,7 +30,7 @@ impl OperatorPod {
     /// `None`: the operator runs elsewhere, or its pod is not admitted now.
     pub(super) async fn find(server: &ApiServer) -> Option<Self> {
         let (pods, pod) = template(&server.client).await.ok()??;
-        let admitted = admit(&creator(server).await.ok()?, &pods, &pod).await.ok()?;
+        let admitted = admit(&server.as_controller(CREATOR).await.ok()?, &pods, &pod).await.ok()?;
         Some(Self { admitted })
     }
 
@@ -39,7 +41,7 @@ impl OperatorPod {
                 let Some((pods, pod)) = template(&server.client).await? else {
                     return Ok(None);
                 };
-                let creator = creator(server).await?;
+                let creator = server.as_controller(CREATOR).await?;
                 let is_changed = admit(&creator, &pods, &pod).await? != self.admitted;
                 Ok::<_, Failure>(is_changed.then_some((creator, pods, pod)))
             };
@@ -62,17 +64,6 @@ impl OperatorPod {
             format!("changes the operator's pod so that it cannot start ({why})")
         })
     }
-}
-
-/// A client that acts as the controller which creates the operator's pods.
-async fn creator(server: &ApiServer) -> Result<Client, Failure> {
-    let request = json!({"spec": {"expirationSeconds": 600}});
-    let answer = call(&server.client, Method::POST, TOKEN, Some(&request)).await?;
-    let token = answer["status"]["token"].as_str().map(str::to_owned);
-    token.and_then(|token| server.with_token(token)).ok_or_else(|| Failure {
-        code: None,
-        message: "it issues no token".to_owned(),
-    })
 }
 
 fn refused(failure: Failure) -> String {

@@ -4,6 +4,7 @@ use std::net::Ipv4Addr;
 
 use axum::Router;
 use axum::http::{HeaderMap, StatusCode, header};
+use kube::Config;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
