@@ -24,3 +24,11 @@ pub struct Agent {
     #[x_kube(validation = rules::agent_port())]
     pub port: Option<i32>,
 }
+
+/// The agents of the servers mark the pods of a dead machine as not ready, so that Services stop sending to them.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
+pub struct FastFailover {
+    /// Needs `agent.enabled`. Default false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub enabled: Option<bool>,
+}

@@ -213,6 +213,9 @@ pub struct ControlPlaneSpec {
     /// The end-to-end check of each Node. It runs if the control plane has agents.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_check: Option<super::PodCheck>,
+    /// Takes the pods of a dead server or worker out of their Services within seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fast_failover: Option<super::FastFailover>,
     /// Credentials for this cluster that the operator keeps valid in the Secrets of other tools, such as Argo CD.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 8))]

@@ -43,7 +43,7 @@ mod wave;
 mod worker_rollout;
 
 pub use addon::{Addon, AddonPolicy, AddonStatus, Builtin, BuiltinName};
-pub use agent::Agent;
+pub use agent::{Agent, FastFailover};
 pub use backup::{Backup, BackupMachines, BackupRetention, BackupS3, BackupStatus, BackupVolume};
 pub use check::Check;
 pub use common::*;

@@ -68,6 +68,7 @@ fn v0_4(spec: &mut Expansion) {
     spec.supply("/agent/enabled", true);
     let machines = spec.items("/machines").len();
     if spec.get("/agent/enabled") == true {
+        spec.supply("/fastFailover/enabled", true);
         spec.supply("/kubelet/source", json!({"url": {}}));
         spec.supply("/rollout/strategy", "InPlace");
         // By default, CoreDNS would go down with a tainted machine. The pods of an only machine have nowhere to go.

@@ -7,6 +7,7 @@ mod damage;
 mod effects;
 mod endpoint;
 mod etcd;
+mod failover;
 mod kms;
 mod machines;
 mod pods;
@@ -27,6 +28,9 @@ const FAULTS: &[Step<Incident>] = steps![
     pods::blocked_service,
     pods::dropped_large_packets,
     pods::blocked_dns,
+    failover::stopped_kubelet,
+    failover::silent_worker,
+    failover::failover_turned_off,
     machines::stopped_services,
     machines::hung_services,
     machines::hung_agent,

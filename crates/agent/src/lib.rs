@@ -11,10 +11,11 @@
 //! kubelet at another endpoint (`rebind`), and reboots (`reboot`). `rejoin` starts a new etcd
 //! member on an old disk, `restore` founds etcd anew, `backups` keeps encrypted backups, `last_line` says why something has
 //! ended, `member` says why etcd does not start, `node` brings a deleted Node back, and `virtual_ip` starts the process for a
-//! shared address. `pod_check` is no part of the agent, but runs from its image.
+//! shared address. `failover` marks the pods of dead machines. `pod_check` is no part of the agent, but runs from its image.
 //!
 //! Apart from backups, the agent never reveals the content of a file and writes only files of the machine config. It connects to
-//! nothing but the static pods of its machine, and a new endpoint of its cluster (`reach`). A new verb gets its route in `server`, a file of its own, and its type in `machine`, which the
+//! nothing but the static pods of its machine, a new endpoint of its cluster (`reach`), and the ports of kubelets (`failover`).
+//! A new verb gets its route in `server`, a file of its own, and its type in `machine`, which the
 //! operator shares. The operator also uses this crate's [`clock`] and HTTP server ([`listen`]).
 #![cfg_attr(
     test,
@@ -45,6 +46,7 @@ cfg_select! {
         mod crash_loop;
         mod disk;
         mod effects;
+        mod failover;
         mod gates;
         mod host;
         mod host_files;

@@ -136,7 +136,9 @@ pub async fn serve(
     let restarting = tokio::spawn(Arc::clone(&agent).make_changes());
     let tidying = tokio::spawn(Arc::clone(&agent).tidy_updates());
     let sharing = tokio::spawn(Arc::clone(&agent).keep_virtual_ip());
+    let watching = tokio::spawn(Arc::clone(&agent).keep_failover());
     let served = listen::serve(listener, routes(agent), Some(tls), shutdown).await;
+    watching.abort();
     tidying.abort();
     sharing.abort();
     // The next agent resumes from the journal.

@@ -1056,6 +1056,13 @@ spec:
               excludeFromLoadBalancers:
                 description: "Whether control-plane Nodes get the label `node.kubernetes.io/exclude-from-external-load-balancers`, with which MetalLB\nand clouds send them no traffic. Default true."
                 type: boolean
+              fastFailover:
+                description: Takes the pods of a dead server or worker out of their Services within seconds.
+                properties:
+                  enabled:
+                    description: Needs `agent.enabled`. Default false.
+                    type: boolean
+                type: object
               featureGates:
                 description: kubeadm's own feature gates.
                 items:
@@ -3081,8 +3088,10 @@ spec:
                     type: string
                   leader:
                     additionalProperties:
+                      maxLength: 1024
                       type: string
                     description: A hash of each of the leader's settings at that time.
+                    maxProperties: 4096
                     type: object
                   newFilesReleased:
                     description: The files of another Seedbed are released, and need no approval of their own.
@@ -3093,8 +3102,10 @@ spec:
                     type: string
                   released:
                     additionalProperties:
+                      maxLength: 1024
                       type: string
                     description: The settings that may reach machines, most of them as hashes.
+                    maxProperties: 4096
                     type: object
                   waiting:
                     description: "With `rollout.follows`: the change that waits for the leader."
@@ -3105,6 +3116,7 @@ spec:
                       changes:
                         description: The settings that have changed.
                         items:
+                          maxLength: 320
                           type: string
                         maxItems: 32
                         type: array

@@ -149,13 +149,14 @@ impl UserFile {
     /// Path of the script of `machineConfig.installation`. The first boot runs it, and no machine has it as a file.
     pub(crate) const INSTALLATION: &str = "/etc/seedbed/first-boot/install.sh";
     /// Paths of files that follow from other fields of the spec. They travel with the user's files.
-    pub(crate) const DERIVED: [&str; 6] = [
+    pub(crate) const DERIVED: [&str; 7] = [
         Self::INSTALLATION,
         "/etc/seedbed/virtual-ip.json",
         "/etc/seedbed/forwarder.json",
         "/etc/seedbed/kubelet-binding.json",
         "/etc/seedbed/programs.json",
         "/etc/seedbed/keys.json",
+        "/etc/seedbed/fast-failover.json",
     ];
 
     pub(crate) fn derived(path: &str, content: String) -> Self {

@@ -71,7 +71,9 @@ pub use kubelet::{
 };
 pub use overwrites::{Overwrites, Overwritten};
 pub use pod::{COMPONENT_KUBECONFIGS, MachinePod, STATIC_PODS};
-pub use readers::{AGENT_FOLDER, AGENT_MANIFEST, AGENT_STATE_FOLDER, ETCD_GUARD, SERVICES};
+pub use readers::{
+    AGENT_FOLDER, AGENT_MANIFEST, AGENT_STATE_FOLDER, ETCD_GUARD, FAST_FAILOVER, SERVICES,
+};
 pub use report::{
     MIN_FREE_SPACE, MachineReport, ReportedFile, RestartProgress, lasting, seen_folders,
 };

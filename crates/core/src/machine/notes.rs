@@ -32,7 +32,8 @@ pub const COMMANDS: &str = "/etc/seedbed/notes/commands";
 pub const FIRST_BOOT_SUMS: &str = "/etc/seedbed/.seedbed-sums";
 
 /// Ends of the paths of keys and other files that only some settings put on a control-plane machine.
-const OPTIONAL_KEYS: [&str; 6] = [
+const OPTIONAL_KEYS: [&str; 7] = [
+    super::FAST_FAILOVER,
     super::virtual_ip::SETTINGS,
     FORWARDER,
     "/ca.key",

@@ -16,6 +16,10 @@ pub const AGENT_FOLDER: &str = "/etc/seedbed/agent";
 /// Where the agent records which files it has replaced.
 pub const AGENT_STATE_FOLDER: &str = "/var/lib/seedbed/agent";
 
+/// The agent of a server that has this file marks the pods of dead machines.
+#[doc(hidden)]
+pub const FAST_FAILOVER: &str = crate::domain::UserFile::DERIVED[6];
+
 /// The script that guards etcd's data.
 #[doc(hidden)]
 pub const ETCD_GUARD: &str = "/etc/seedbed/etcd-guard";
@@ -144,6 +148,7 @@ fn other(path: &str, pods: Pods) -> Option<Impact> {
         | KUBELET_SOURCE
         | virtual_ip::SETTINGS
         | virtual_ip::FORWARDER
+        | FAST_FAILOVER
         | AGENT_MANIFEST => Impact::Reload,
         // A running kubelet rotates a certificate of its own, and needs no restart for one that is embedded here.
         KUBELET_KUBECONFIG => Impact::Reload,

@@ -8,6 +8,7 @@ mod components;
 #[doc(hidden)]
 pub mod endpoint;
 mod etcd;
+mod failover;
 mod feature_gates;
 #[doc(hidden)]
 pub mod follow;
@@ -126,6 +127,7 @@ fn resolve_for(
     });
     if let Some(control_plane) = &mut resolved {
         endpoint::complete(&mut checker, object, control_plane);
+        failover::complete(&mut checker, &object.spec, control_plane);
         let config = object.spec.machine_config.as_ref();
         let source = control_plane.kubelet_source.as_ref();
         let script = fields::installation(&mut checker, config, source, control_plane.version);

@@ -6,6 +6,7 @@ use super::config_maps::{checksum, generated};
 use super::desired::{BuildError, Desired, Stage};
 use super::rbac::{cluster_role_binding, config_map_readers, group, service_account};
 use crate::domain::ControlPlane;
+use crate::machine::FAST_FAILOVER;
 use crate::manifests::{overlay, patched_daemon_set, pod_ranges};
 use crate::tokens::format::KUBEADM_GROUP;
 use crate::versions::{self, Component};
@@ -48,7 +49,18 @@ pub(super) fn objects(control_plane: &ControlPlane) -> Result<Vec<Desired>, Buil
     let config = config_map(control_plane)?;
     let patches = &control_plane.kube_proxy.patches;
     let minor = control_plane.version.minor;
-    let mut daemon_set = patched_daemon_set(kube_proxy_daemon_set(&image), minor, patches)?;
+    let mut daemon_set = kube_proxy_daemon_set(&image);
+    if control_plane
+        .files
+        .iter()
+        .any(|file| file.path == FAST_FAILOVER)
+        && let Value::Array(env) =
+            &mut daemon_set["spec"]["template"]["spec"]["containers"][0]["env"]
+    {
+        // Its watch may lead through the dead server. By default, it would first ping that after 30 s.
+        env.push(json!({"name": "HTTP2_READ_IDLE_TIMEOUT_SECONDS", "value": "5"}));
+    }
+    let mut daemon_set = patched_daemon_set(daemon_set, minor, patches)?;
     // kube-proxy reads its configuration only at start, and does not notice a changed ConfigMap (kubernetes#132949).
     daemon_set["spec"]["template"]["metadata"]["annotations"][CONFIG_HASH] =
         json!(checksum(&config.object));

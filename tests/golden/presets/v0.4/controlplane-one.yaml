@@ -25,6 +25,8 @@ spec:
   encryption:
     enabled: true
   excludeFromLoadBalancers: false
+  fastFailover:
+    enabled: true
   kubelet:
     config:
       failSwapOn: false

@@ -28,6 +28,8 @@ spec:
     host: "10.0.0.10"
     virtualIP: {}
   excludeFromLoadBalancers: false
+  fastFailover:
+    enabled: true
   kubelet:
     config:
       failSwapOn: false

@@ -132,6 +132,7 @@ fn control_plane() -> Value {
         ],
         "excludeFromLoadBalancers": false,
         "podCheck": {"disabled": true},
+        "fastFailover": {"enabled": true},
         "kubeconfigs": [{"format": "ArgoCD", "groups": ["a"], "secretRef": {"namespace": "a", "name": "a"}}],
         "agent": agent(),
         "apiServer": api_server,

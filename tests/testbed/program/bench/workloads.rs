@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use testbed::application::{self, Since};
+use testbed::machine::Machine;
 use testbed::servers::Servers;
 use testbed::wait::block_until;
 
@@ -12,6 +13,7 @@ use super::servers::{init, on_servers, run};
 use super::trio::LIMIT;
 
 const ARGUMENT: &str = r"sed -i 's/^  addons:/  apiServer: {extraArgs: [{name: event-ttl, value: 2h}]}\n&/' cluster.yaml";
+const NO_FAILOVER: &str = r"sed -i 's/^  addons:/  fastFailover: {enabled: false}\n&/' cluster.yaml";
 
 pub fn measure(report: &mut Report) -> Result<()> {
     on_servers(4, |_, servers| {
@@ -65,46 +67,70 @@ pub fn measure(report: &mut Report) -> Result<()> {
             format!("{} of {}", calls.failed.len(), calls.count),
             calls.failed.is_empty(),
         );
-        dead_server(servers, report)
+        // One on each machine.
+        run(servers, "kubectl scale deployment web --replicas 4")?;
+        for has_failover in [true, false] {
+            if !has_failover {
+                run(servers, &format!("{NO_FAILOVER} && seedbed up -f cluster.yaml"))?;
+            }
+            for leads in [false, true] {
+                dead_server(servers, has_failover, leads, report)?;
+            }
+        }
+        Ok(())
     })
 }
 
-/// It has a pod of CoreDNS.
-fn dead_server(servers: &Servers, report: &mut Report) -> Result<()> {
-    let nodes = run(
-        servers,
-        "kubectl -n kube-system get pods -l k8s-app=kube-dns -o jsonpath={.items[*].spec.nodeName}",
-    )?;
-    let dead = servers.servers[..3]
-        .iter()
-        .find(|server| nodes.contains(server.name()))
-        .context("no server has CoreDNS")?;
-    let (since, others) = (Since::now(), || {
-        servers
-            .servers
-            .iter()
-            .filter(|other| other.name() != dead.name())
-    });
-    dead.unplug().and_then(|()| dead.power_off())?;
-    block_until("calls without it", LIMIT, || {
-        let since = Since::now();
-        std::thread::sleep(Duration::from_secs(20));
-        let calls = since.calls(others())?;
-        ensure!(calls.slow_for.is_zero(), "{calls:?}");
-        calls.check_none_failed()
+/// Kills a server whose controller manager `leads`, or does not, and turns it on again. It is the one with the virtual IP, if that fits.
+fn dead_server(servers: &Servers, has_failover: bool, leads: bool, report: &mut Report) -> Result<()> {
+    block_until("a healthy cluster", LIMIT, || {
+        run(servers, "kubectl rollout status deployment/web deployment/client --timeout 10s")?;
+        run(servers, "seedbed status prod -o json | grep '\"health\": \"Healthy\"'")?;
+        calls_are_fast(&servers.servers)
     })?;
+    let holder = |lease: &str| run(servers, &format!("kubectl -n kube-system get lease {lease} -o jsonpath={{.spec.holderIdentity}}"));
+    let (leader, holder) = (holder("kube-controller-manager")?, holder("seedbed-virtual-ip")?);
+    let fitting = servers.servers[..3].iter().filter(|server| leader.starts_with(server.name()) == leads);
+    let dead = fitting.max_by_key(|server| holder.starts_with(server.name())).context("no leader")?;
+    let others = || servers.servers.iter().filter(|other| other.name() != dead.name());
+
+    let since = Since::now();
+    dead.unplug().and_then(|()| dead.power_off())?;
+    // Until then, every call may have gone to another pod by chance.
+    let has_ended = format!(
+        r#"kubectl get endpointslices -l kubernetes.io/service-name=web --request-timeout 5s \
+           -o 'jsonpath={{..endpoints[?(@.nodeName=="{}")].conditions.ready}}' | grep -x false"#,
+        dead.name()
+    );
+    block_until("its pod to leave the Service", LIMIT, || run(servers, &has_ended))?;
+    block_until("calls without it", LIMIT, || calls_are_fast(others()))?;
     let calls = since.calls(others())?;
-    report.goal(
-        "lookups that fail when a server dies",
-        "0",
-        format!("{} of {}", calls.failed_lookups, calls.count),
-        calls.failed_lookups == 0,
+    dead.boot()?;
+
+    let what = format!(
+        "until calls succeed again after a server has died {} the leading controller manager, {} fastFailover",
+        if leads { "with" } else { "without" },
+        if has_failover { "with" } else { "without" },
     );
-    report.goal(
-        "until lookups are at full speed again",
-        "≤ 60 s",
-        seconds(calls.slow_for),
-        calls.slow_for.as_secs() <= 60,
+    let measured = format!(
+        "{}; {} calls failed{}",
+        seconds(calls.failing_for),
+        calls.failed.len(),
+        if holder.starts_with(dead.name()) { "; it had the virtual IP" } else { "" },
     );
+    if has_failover {
+        report.goal(&what, "≤ 25 s", measured, calls.failing_for.as_secs() <= 25);
+    } else {
+        report.figure(&what, measured);
+    }
     Ok(())
+}
+
+/// Watches the clients on these machines for longer than one call may take.
+fn calls_are_fast<'a>(machines: impl IntoIterator<Item = &'a Machine>) -> Result<()> {
+    let since = Since::now();
+    std::thread::sleep(Duration::from_secs(15));
+    let calls = since.calls(machines)?;
+    ensure!(calls.slow_for.is_zero(), "{calls:?}");
+    calls.check_none_failed()
 }

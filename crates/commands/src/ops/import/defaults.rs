@@ -149,6 +149,7 @@ pub(super) fn empty() -> ControlPlaneSpec {
         rollout: None,
         backup: None,
         pod_check: None,
+        fast_failover: None,
         kubeconfigs: None,
         encryption: None,
         ignore_checks: None,
