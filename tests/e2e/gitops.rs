@@ -7,7 +7,10 @@ mod quickstart;
 mod repository;
 mod seeds;
 
-use anyhow::Result;
+use std::fs;
+
+use anyhow::{Context, Result};
+use testbed::checkout;
 
 use self::repository::Repository;
 use crate::journey::{self, Step};
@@ -50,10 +53,30 @@ fn journey() {
 }
 
 /// Makes a seed of one server, which kubectl reaches from then on.
-fn make_seed(site: &Site, number: u8) -> Result<()> {
+pub fn make_seed(site: &Site, number: u8) -> Result<()> {
     site.run(&format!(
         "set -e; seedbed init ubuntu@10.0.0.1{number} --name seed --without metrics-server >seed.yaml; fit-to-testbed seed.yaml
          seedbed up -f seed.yaml; install -D seed.seedbed/kubeconfig {KUBECONFIG}"
     ))
     .map(drop)
+}
+
+/// Installs the delivery in that seed, as the manual says.
+pub fn add_the_delivery(site: &Site) -> Result<()> {
+    site.run(
+            "set -e; echo 'User ubuntu' | cat - .ssh/config >config
+             kubectl -n seedbed-system create secret generic clusters-ssh --from-file=key=.ssh/id_ed25519 --from-file=.ssh/known_hosts --from-file=config",
+        )?;
+    let manual = fs::read_to_string(checkout().join("docs/delivery.md"))?;
+    let install = manual
+        .split("```sh\n")
+        .find(|block| block.starts_with("helm template"));
+    let install = install
+        .and_then(|block| block.split("```").next())
+        .context("no helm template")?;
+    site.run(&format!(
+        "set -eo pipefail\n{}",
+        install.replace("prod.seedbed", "seed.seedbed")
+    ))?;
+    Ok(())
 }

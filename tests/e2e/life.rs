@@ -9,9 +9,9 @@ mod workers;
 
 use testbed::build::{self, NEXT_CONTAINERD};
 
-use crate::journey;
 use crate::site::{Steps, on_servers};
 use crate::workloads::{found, is_healthy, no_pod_was_blamed};
+use crate::{journey, rescue};
 
 pub use self::outages::{frozen_holder, power_cut};
 
@@ -36,21 +36,31 @@ const STEPS: Steps = steps![
     outages::power_cut,
     changes::agent_images,
 ];
+/// Two servers die, and `restore -f` is interrupted after every step.
+const RESCUE: Steps = steps![rescue::lost_quorum];
 
 #[test]
 fn journey() {
     // Built first, because a cluster that runs would slow this down.
     build::containerd_of(NEXT_CONTAINERD).unwrap();
-    journey::run(&[(STEPS, |steps| {
-        on_servers(5, "10.0.0.10", |site| {
-            if !steps.begin_with("interrupted_founding") {
-                found(site)?;
-            }
-            steps.run(|step| {
-                step(site)?;
-                is_healthy(site)?;
-                no_pod_was_blamed(site)
+    journey::run(&[
+        (STEPS, |steps| {
+            on_servers(5, "10.0.0.10", |site| {
+                if !steps.begin_with("interrupted_founding") {
+                    found(site)?;
+                }
+                steps.run(|step| {
+                    step(site)?;
+                    is_healthy(site)?;
+                    no_pod_was_blamed(site)
+                })
             })
-        })
-    })]);
+        }),
+        (RESCUE, |steps| {
+            on_servers(4, "10.0.0.10", |site| {
+                found(site)?;
+                steps.run(|step| step(site))
+            })
+        }),
+    ]);
 }

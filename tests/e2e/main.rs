@@ -54,6 +54,7 @@ mod kills;
 mod kubelet;
 mod layouts;
 mod life;
+mod main_job;
 mod membership;
 mod mistakes;
 mod next_release;

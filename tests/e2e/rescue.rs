@@ -9,75 +9,71 @@ use testbed::machine::Machine;
 use testbed::wait::block_until;
 
 use crate::addons::metrics;
-use crate::site::{Site, json_in, on_servers};
+use crate::site::{Site, json_in};
 use crate::stage::{MACHINES_LIMIT, tell};
-use crate::workloads::{application_works, found};
+use crate::workloads::application_works;
 
 const ADVISED: &str = "seedbed restore -f cluster.yaml";
 
-#[test]
-fn one_command_repairs_a_lost_quorum() -> Result<()> {
-    on_servers(4, "10.0.0.10", |site| {
-        let [status, restore] = commands_of_the_manual()?;
-        let restore = format!("{restore} --yes");
-        found(site)?;
-        replace_a_member(site)?;
-        site.run("kubectl create configmap acknowledged")?;
-        let [first, second, survivor, _] = &site.servers.servers[..] else {
-            unreachable!()
-        };
-        // A follower writes its database within 100 ms.
-        std::thread::sleep(Duration::from_secs(1));
-        first.power_off()?;
-        second.shell_output("systemctl stop kubelet && kill -KILL $(pidof etcd)")?;
+pub fn lost_quorum(site: &Site) -> Result<()> {
+    let [status, restore] = commands_of_the_manual()?;
+    let restore = format!("{restore} --yes");
+    replace_a_member(site)?;
+    site.run("kubectl create configmap acknowledged")?;
+    let [first, second, survivor, _] = &site.servers.servers[..] else {
+        unreachable!()
+    };
+    // A follower writes its database within 100 ms.
+    std::thread::sleep(Duration::from_secs(1));
+    first.power_off()?;
+    second.shell_output("systemctl stop kubelet && kill -KILL $(pidof etcd)")?;
 
-        with_only_ssh(site, || {
-            site.refuses(
-                &format!("{restore} --lost server-2"),
-                &["still reach server-2"],
+    with_only_ssh(site, || {
+        site.refuses(
+            &format!("{restore} --lost server-2"),
+            &["still reach server-2"],
+        )?;
+        second.power_off()?;
+        site.run(&format!("{status}; test $? = 2"))?;
+        let foreign = checkout().join("tests/formats/3");
+        fs::create_dir(site.servers.laptop.file("/root/other"))?;
+        for (from, to) in [
+            ("prod.seedbed/keys.age", "keys.age"),
+            ("identity.txt", "identity"),
+        ] {
+            fs::copy(
+                foreign.join(from),
+                site.servers.laptop.file(&format!("/root/other/{to}")),
             )?;
-            second.power_off()?;
-            site.run(&format!("{status}; test $? = 2"))?;
-            let foreign = checkout().join("tests/formats/3");
-            fs::create_dir(site.servers.laptop.file("/root/other"))?;
-            for (from, to) in [
-                ("prod.seedbed/keys.age", "keys.age"),
-                ("identity.txt", "identity"),
-            ] {
-                fs::copy(
-                    foreign.join(from),
-                    site.servers.laptop.file(&format!("/root/other/{to}")),
-                )?;
-            }
-            site.refuses(
-                &format!("{restore} --state other --identity other/identity"),
-                &["other keys"],
-            )?;
-            site.run("cp -r prod.seedbed colleague")?;
-            interrupted(
-                site,
-                &format!("{restore} --lost server-1 --lost server-2"),
-                |step| match step {
-                    "lock the machines" => others_see_the_restore(site, &status, &restore),
-                    "tell the agents of new certificates" => {
-                        first_finding(site, &status, "Restoring", ADVISED)
-                    }
-                    _ => Ok(()),
-                },
-            )
-        })?;
-        ensure!(
-            survivor
-                .shell_output("ls -d /var/lib/etcd/member.* | wc -l")?
-                .trim()
-                == "1",
-            "etcd was founded more than once"
-        );
-        site.run("kubectl get configmap acknowledged")?;
-        turn_on_together(&site.servers.servers[..2])?;
-        is_whole(site, &status)?;
-        metrics::are_served(site)
-    })
+        }
+        site.refuses(
+            &format!("{restore} --state other --identity other/identity"),
+            &["other keys"],
+        )?;
+        site.run("cp -r prod.seedbed colleague")?;
+        interrupted(
+            site,
+            &format!("{restore} --lost server-1 --lost server-2"),
+            |step| match step {
+                "lock the machines" => others_see_the_restore(site, &status, &restore),
+                "tell the agents of new certificates" => {
+                    first_finding(site, &status, "Restoring", ADVISED)
+                }
+                _ => Ok(()),
+            },
+        )
+    })?;
+    ensure!(
+        survivor
+            .shell_output("ls -d /var/lib/etcd/member.* | wc -l")?
+            .trim()
+            == "1",
+        "etcd was founded more than once"
+    );
+    site.run("kubectl get configmap acknowledged")?;
+    turn_on_together(&site.servers.servers[..2])?;
+    is_whole(site, &status)?;
+    metrics::are_served(site)
 }
 
 /// The two lines that `docs/disaster-recovery.md` begins with.

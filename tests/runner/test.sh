@@ -43,7 +43,7 @@ target tests/sim.rs days::test
 target tests/seed.rs lease::test
 target tests/formats.rs chart::test
 echo '#[test] #[ignore] fn capture() { panic!() }' >>tests/formats.rs
-target tests/e2e.rs rescue::one_command renewal::test
+target tests/e2e.rs main_job::test renewal::test
 target tests/machines.rs firewall::test flannel::test
 for name in etcd oracles membership_search; do
     target "tests/$name.rs"
@@ -82,19 +82,19 @@ expect() { # exit status and last line, tests that run, suite...
     [ "$(sort ran | xargs)" = "$2" ] || fail "expected $2 to run, not $(sort ran | xargs)"
 }
 suites=(default incidents life machines)
-all="chart days docs firewall first flannel lease one rescue second two unit"
+all="chart days docs firewall first flannel lease main_job one second two unit"
 
 # It goes on after failures and crashes, and names them.
-FAIL="unit days first one rescue" CRASH="lease flannel" expect "1: 5 passed, 7 failed" "$all" "${suites[@]}"
+FAIL="unit days first one main_job" CRASH="lease flannel" expect "1: 5 passed, 7 failed" "$all" "${suites[@]}"
 says "unit was told to fail"
-says "rescue was told to fail"
+says "main_job was told to fail"
 says "^FAILED: machines machines flannel::test"
 says "^FAILED, did not end: default seed lease::test"
 says "^ignored: default formats capture"
 says "^incidents +1 +1 +0 +0 +1m01s"
 
 # Passes stand, but not for the full length.
-RESUME=1 expect "0: 12 passed, 0 failed" "days first flannel lease one rescue unit" "${suites[@]}"
+RESUME=1 expect "0: 12 passed, 0 failed" "days first flannel lease main_job one unit" "${suites[@]}"
 RESUME=1 expect "0: 2 passed, 0 failed" "" machines
 RESUME=1 SEEDBED_SOAK=1 expect "0: 2 passed, 0 failed" "firewall flannel" machines
 

@@ -33,22 +33,7 @@ impl<'a> Repository<'a> {
 
     /// Adds the delivery to the seed, and commits the example with the addresses of these servers.
     pub fn found(site: &'a Site<'a>) -> Result<Self> {
-        site.run(
-            "set -e; echo 'User ubuntu' | cat - .ssh/config >config
-             kubectl -n seedbed-system create secret generic clusters-ssh --from-file=key=.ssh/id_ed25519 --from-file=.ssh/known_hosts --from-file=config",
-        )?;
-        let manual = fs::read_to_string(checkout().join("docs/delivery.md"))?;
-        let install = manual
-            .split("```sh\n")
-            .find(|block| block.starts_with("helm template"));
-        let install = install
-            .and_then(|block| block.split("```").next())
-            .context("no helm template")?;
-        site.run(&format!(
-            "set -eo pipefail\n{}",
-            install.replace("prod.seedbed", "seed.seedbed")
-        ))?;
-
+        super::add_the_delivery(site)?;
         let laptop = &site.servers.laptop;
         let example = checkout().join("examples/gitops");
         let flux = Flux::start(

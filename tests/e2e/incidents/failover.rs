@@ -7,7 +7,8 @@ use anyhow::{Result, ensure};
 
 use super::cluster::Cluster;
 
-const WORKER: &str = "kubectl get pods -A --field-selector spec.nodeName=server-4,status.phase=Running";
+const WORKER: &str =
+    "kubectl get pods -A --field-selector spec.nodeName=server-4,status.phase=Running";
 const EVENTS: &str = "kubectl get events --field-selector reason=MachineSilent -o name";
 /// Enough for an overdue Lease and a silent machine to be noticed, and less than Kubernetes waits.
 const NOTICED: Duration = Duration::from_secs(22);
@@ -23,32 +24,62 @@ pub fn stopped_kubelet(cluster: &Cluster) -> Result<()> {
 
 /// The worker is only cut off, so its return shows what follows a mistake. `watched` checks that its Node stays Ready.
 pub fn silent_worker(cluster: &Cluster) -> Result<()> {
-    let containers = format!("{WORKER} -l seedbed.dev/pod-check!=start -o jsonpath={{..containerStatuses[*].containerID}}");
-    let reasons = format!(r#"{WORKER} -o 'jsonpath={{.items[*].status.conditions[?(@.type=="Ready")].reason}}'"#);
+    let containers = format!(
+        "{WORKER} -l seedbed.dev/pod-check!=start -o jsonpath={{..containerStatuses[*].containerID}}"
+    );
+    let reasons = format!(
+        r#"{WORKER} -o 'jsonpath={{.items[*].status.conditions[?(@.type=="Ready")].reason}}'"#
+    );
     let endpoints = r#"kubectl get endpointslices -A -o 'jsonpath={.items[*].endpoints[?(@.nodeName=="server-4")].conditions.ready}'"#;
     let before = cluster.run(&containers)?;
-    ensure!(cluster.run(endpoints)?.contains("true"), "the worker serves nothing");
+    ensure!(
+        cluster.run(endpoints)?.contains("true"),
+        "the worker serves nothing"
+    );
 
     cut_off(cluster)?;
-    cluster.until("Services to leave the worker", &format!("{endpoints} | grep -v true"))?;
-    let (found, taints) = (cluster.run(&reasons)?, cluster.run("kubectl get node server-4 -o jsonpath={.spec.taints}")?);
+    cluster.until(
+        "Services to leave the worker",
+        &format!("{endpoints} | grep -v true"),
+    )?;
+    let (found, taints) = (
+        cluster.run(&reasons)?,
+        cluster.run("kubectl get node server-4 -o jsonpath={.spec.taints}")?,
+    );
     cluster.unblock(4)?;
-    ensure!(found.contains("MachineSilent") && taints.is_empty(), "{found} {taints}");
+    ensure!(
+        found.contains("MachineSilent") && taints.is_empty(),
+        "{found} {taints}"
+    );
     ensure!(!cluster.run(EVENTS)?.is_empty(), "there is no event");
 
-    cluster.until("its pods to be ready again", &format!("! {reasons} | grep MachineSilent"))?;
-    ensure!(cluster.run(&containers)? == before, "its pods have restarted");
+    cluster.until(
+        "its pods to be ready again",
+        &format!("! {reasons} | grep MachineSilent"),
+    )?;
+    ensure!(
+        cluster.run(&containers)? == before,
+        "its pods have restarted"
+    );
     Ok(())
 }
 
 /// The field takes effect in a running cluster.
 pub fn failover_turned_off(cluster: &Cluster) -> Result<()> {
     let set = |enabled: bool, test: &str| {
-        cluster.run(&format!(
-            r"sed -i '/fastFailover/d; s/^  addons:/  fastFailover: {{enabled: {enabled}}}\n&/' cluster.yaml"
-        ))?;
+        cluster.edit(
+            &["ControlPlane"],
+            &json!({"fastFailover": {"enabled": enabled}}),
+        )?;
         cluster.up()?;
-        (1..=3).try_for_each(|server| cluster.on(server, &format!("test {test} /etc/seedbed/fast-failover.json")).map(drop))
+        (1..=3).try_for_each(|server| {
+            cluster
+                .on(
+                    server,
+                    &format!("test {test} /etc/seedbed/fast-failover.json"),
+                )
+                .map(drop)
+        })
     };
     set(false, "! -e")?;
     marks_nothing(cluster, || {

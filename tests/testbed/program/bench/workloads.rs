@@ -13,7 +13,8 @@ use super::servers::{init, on_servers, run};
 use super::trio::LIMIT;
 
 const ARGUMENT: &str = r"sed -i 's/^  addons:/  apiServer: {extraArgs: [{name: event-ttl, value: 2h}]}\n&/' cluster.yaml";
-const NO_FAILOVER: &str = r"sed -i 's/^  addons:/  fastFailover: {enabled: false}\n&/' cluster.yaml";
+const NO_FAILOVER: &str =
+    r"sed -i 's/^  addons:/  fastFailover: {enabled: false}\n&/' cluster.yaml";
 
 pub fn measure(report: &mut Report) -> Result<()> {
     on_servers(4, |_, servers| {
@@ -71,7 +72,10 @@ pub fn measure(report: &mut Report) -> Result<()> {
         run(servers, "kubectl scale deployment web --replicas 4")?;
         for has_failover in [true, false] {
             if !has_failover {
-                run(servers, &format!("{NO_FAILOVER} && seedbed up -f cluster.yaml"))?;
+                run(
+                    servers,
+                    &format!("{NO_FAILOVER} && seedbed up -f cluster.yaml"),
+                )?;
             }
             for leads in [false, true] {
                 dead_server(servers, has_failover, leads, report)?;
@@ -82,17 +86,47 @@ pub fn measure(report: &mut Report) -> Result<()> {
 }
 
 /// Kills a server whose controller manager `leads`, or does not, and turns it on again. It is the one with the virtual IP, if that fits.
-fn dead_server(servers: &Servers, has_failover: bool, leads: bool, report: &mut Report) -> Result<()> {
+fn dead_server(
+    servers: &Servers,
+    has_failover: bool,
+    leads: bool,
+    report: &mut Report,
+) -> Result<()> {
     block_until("a healthy cluster", LIMIT, || {
-        run(servers, "kubectl rollout status deployment/web deployment/client --timeout 10s")?;
-        run(servers, "seedbed status prod -o json | grep '\"health\": \"Healthy\"'")?;
+        run(
+            servers,
+            "kubectl rollout status deployment/web deployment/client --timeout 10s",
+        )?;
+        run(
+            servers,
+            "seedbed status prod -o json | grep '\"health\": \"Healthy\"'",
+        )?;
         calls_are_fast(&servers.servers)
     })?;
-    let holder = |lease: &str| run(servers, &format!("kubectl -n kube-system get lease {lease} -o jsonpath={{.spec.holderIdentity}}"));
-    let (leader, holder) = (holder("kube-controller-manager")?, holder("seedbed-virtual-ip")?);
-    let fitting = servers.servers[..3].iter().filter(|server| leader.starts_with(server.name()) == leads);
-    let dead = fitting.max_by_key(|server| holder.starts_with(server.name())).context("no leader")?;
-    let others = || servers.servers.iter().filter(|other| other.name() != dead.name());
+    let holder = |lease: &str| {
+        run(
+            servers,
+            &format!(
+                "kubectl -n kube-system get lease {lease} -o jsonpath={{.spec.holderIdentity}}"
+            ),
+        )
+    };
+    let (leader, holder) = (
+        holder("kube-controller-manager")?,
+        holder("seedbed-virtual-ip")?,
+    );
+    let fitting = servers.servers[..3]
+        .iter()
+        .filter(|server| leader.starts_with(server.name()) == leads);
+    let dead = fitting
+        .max_by_key(|server| holder.starts_with(server.name()))
+        .context("no leader")?;
+    let others = || {
+        servers
+            .servers
+            .iter()
+            .filter(|other| other.name() != dead.name())
+    };
 
     let since = Since::now();
     dead.unplug().and_then(|()| dead.power_off())?;
@@ -102,7 +136,9 @@ fn dead_server(servers: &Servers, has_failover: bool, leads: bool, report: &mut 
            -o 'jsonpath={{..endpoints[?(@.nodeName=="{}")].conditions.ready}}' | grep -x false"#,
         dead.name()
     );
-    block_until("its pod to leave the Service", LIMIT, || run(servers, &has_ended))?;
+    block_until("its pod to leave the Service", LIMIT, || {
+        run(servers, &has_ended)
+    })?;
     block_until("calls without it", LIMIT, || calls_are_fast(others()))?;
     let calls = since.calls(others())?;
     dead.boot()?;
@@ -116,7 +152,11 @@ fn dead_server(servers: &Servers, has_failover: bool, leads: bool, report: &mut 
         "{}; {} calls failed{}",
         seconds(calls.failing_for),
         calls.failed.len(),
-        if holder.starts_with(dead.name()) { "; it had the virtual IP" } else { "" },
+        if holder.starts_with(dead.name()) {
+            "; it had the virtual IP"
+        } else {
+            ""
+        },
     );
     if has_failover {
         report.goal(&what, "≤ 25 s", measured, calls.failing_for.as_secs() <= 25);
