@@ -100,8 +100,10 @@ pub enum Benchmark {
     Restore,
     /// `seedbed restore -f` with 100 MiB, and its memory with 1 GiB.
     Rescue,
-    /// `seedbed up` with a worker, a rollout, and what an application notices of a dead server.
+    /// `seedbed up` with a worker, and what an application notices of a dead server.
     Workloads,
+    /// A new argument and a rotation of all keys, with an application running.
+    Changes,
     /// Size of the program, and time to issue the certificates of a control plane.
     Footprint,
     /// `seedbed plan --old` for 20 and for 200 clusters.
@@ -200,6 +202,9 @@ fn measure(arguments: &Arguments, report: &mut Report) -> Result<()> {
     }
     if arguments.includes(Benchmark::Workloads) {
         workloads::measure(report)?;
+    }
+    if arguments.includes(Benchmark::Changes) {
+        workloads::changes(report)?;
     }
     if arguments.includes(Benchmark::Adopt) {
         adopt::measure(report)?;

@@ -1,4 +1,4 @@
-//! The README's cluster with a worker: how long `up` and a rollout take, and what an application notices of a dead server.
+//! The README's cluster with a worker: how long `up`, a rollout and a rotation take, and what an application notices of a dead server.
 
 use std::time::{Duration, Instant};
 
@@ -9,7 +9,7 @@ use testbed::servers::Servers;
 use testbed::wait::block_until;
 
 use super::report::{Report, seconds};
-use super::servers::{init, on_servers, run};
+use super::servers::{found, init, on_servers, run};
 use super::trio::LIMIT;
 
 const ARGUMENT: &str = r"sed -i 's/^  addons:/  apiServer: {extraArgs: [{name: event-ttl, value: 2h}]}\n&/' cluster.yaml";
@@ -44,30 +44,7 @@ pub fn measure(report: &mut Report) -> Result<()> {
             "seedbed up -f cluster.yaml",
         )?;
 
-        run(
-            servers,
-            &format!(
-                "kubectl apply -f - <<'END'\n{}\nEND",
-                application::objects()
-            ),
-        )?;
-        run(
-            servers,
-            "kubectl wait deployments web client --for condition=Available --timeout 5m && sleep 15",
-        )?;
-        let since = Since::now();
-        timed(
-            "a new argument on three API servers, behind the virtual IP",
-            75,
-            &format!("{ARGUMENT} && seedbed up -f cluster.yaml"),
-        )?;
-        let calls = since.calls(&servers.servers)?;
-        report.goal(
-            "failed calls of an application meanwhile",
-            "0",
-            format!("{} of {}", calls.failed.len(), calls.count),
-            calls.failed.is_empty(),
-        );
+        start_application(servers)?;
         // One on each machine.
         run(servers, "kubectl scale deployment web --replicas 4")?;
         for has_failover in [true, false] {
@@ -83,6 +60,49 @@ pub fn measure(report: &mut Report) -> Result<()> {
         }
         Ok(())
     })
+}
+
+/// Times a new argument and new keys.
+pub fn changes(report: &mut Report) -> Result<()> {
+    on_servers(4, |_, servers| {
+        found(servers, "--worker ubuntu@10.0.0.14")?;
+        start_application(servers)?;
+        for (what, line) in [
+            (
+                "a new argument on three API servers",
+                format!("{ARGUMENT} && seedbed up -f cluster.yaml"),
+            ),
+            (
+                "rotating all keys",
+                "seedbed rotate -f cluster.yaml --yes".to_owned(),
+            ),
+        ] {
+            let (since, began) = (Since::now(), Instant::now());
+            run(servers, &line)?;
+            report.figure(what, seconds(began.elapsed()));
+            let calls = since.calls(&servers.servers)?;
+            report.goal(
+                "failed calls of an application meanwhile",
+                "0",
+                format!("{} of {}", calls.failed.len(), calls.count),
+                calls.failed.is_empty(),
+            );
+        }
+        Ok(())
+    })
+}
+
+fn start_application(servers: &Servers) -> Result<()> {
+    let objects = application::objects();
+    run(
+        servers,
+        &format!("kubectl apply -f - <<'END'\n{objects}\nEND"),
+    )?;
+    run(
+        servers,
+        "kubectl wait deployments web client --for condition=Available --timeout 5m && sleep 15",
+    )
+    .map(drop)
 }
 
 /// Kills a server whose controller manager `leads`, or does not, and turns it on again. It is the one with the virtual IP, if that fits.
