@@ -175,6 +175,36 @@ fn what_the_seed_would_refuse_fails_and_has_no_plan() {
 }
 
 #[test]
+fn a_missing_leader_a_cycle_and_a_dropped_addon_are_named() {
+    let follows = |name, leader: &str| {
+        changed(
+            cluster("a", name),
+            json!({"rollout": {"follows": {"name": leader}}}),
+        )
+    };
+    let bare = changed(
+        cluster("a", "bare"),
+        json!({"addons": [{"name": "network", "disabled": true}]}),
+    );
+    let old = ["lost", "hen", "egg", "bare"].map(|name| cluster("a", name));
+    let new = [
+        follows("lost", "gone"),
+        follows("hen", "egg"),
+        follows("egg", "hen"),
+        bare,
+    ];
+    let (code, text) = run("plan", &old.concat(), &new.concat(), &[]);
+    assert_eq!(code, 0, "{text}");
+    for words in [
+        "a/gone, which is not in these files",
+        "a/egg, and so in the end itself",
+        "Addon network is no longer kept up",
+    ] {
+        assert!(text.contains(words), "{text}");
+    }
+}
+
+#[test]
 fn secrets_are_compared_and_never_shown() {
     let file = |name: &str| json!({"path": format!("/etc/{name}"), "contentFrom": {"secretKeyRef": {"name": name, "key": "k"}}});
     let side = |text: &str| {

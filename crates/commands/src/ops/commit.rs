@@ -8,10 +8,10 @@ pub(crate) mod documents;
 pub(crate) mod refusals;
 
 use std::collections::BTreeSet;
+use std::iter::successors;
 
 use clap::ValueEnum;
 use jiff::Timestamp;
-use kube::ResourceExt;
 use seedbed_core::resolve::control_plane::futile;
 use serde::Serialize;
 
@@ -137,6 +137,9 @@ fn cluster(key: &Key, [old, new]: [&Documents; 2], now: Timestamp) -> Cluster {
         predict(&mut cluster, &change, now);
     }
     cluster
+        .notes
+        .extend(wave_note(key, new, !cluster.rollouts.is_empty()));
+    cluster
 }
 
 /// What the API server takes, and the operator does not.
@@ -170,18 +173,24 @@ fn predict(cluster: &mut Cluster, change: &Change, now: Timestamp) {
     cluster
         .notes
         .extend(change.addons().map(|line| line.trim_end().to_owned()));
-    for object in change
-        .new
-        .control_planes
-        .iter()
-        .filter(|_| !cluster.rollouts.is_empty())
+}
+
+/// What the wave means for a cluster that follows another one.
+fn wave_note(key: &Key, new: &Documents, has_rollouts: bool) -> Option<String> {
+    let leader = new.leader_of(key)?;
+    let chain = successors(Some(leader.clone()), |follower| new.leader_of(follower));
+    if chain
+        .take(new.clusters().count())
+        .any(|other| other == *key)
     {
-        let leader = object.spec.follows().map(|follows| &follows.name);
-        cluster.notes.extend(leader.map(|leader| {
-            format!(
-                "{} follows {leader}, so shared settings wait until they have soaked there.",
-                object.name_any()
-            )
-        }));
+        Some(format!(
+            "It follows {leader}, and so in the end itself. Its rollouts wait until you remove one spec.rollout.follows."
+        ))
+    } else if new.get(&leader).is_none() {
+        Some(format!(
+            "It follows {leader}, which is not in these files. Unless the seed has that, its rollouts wait for your approval."
+        ))
+    } else {
+        has_rollouts.then(|| format!("It follows {leader}. Shared settings wait until that has run them for the soak, or until you approve them."))
     }
 }

@@ -104,10 +104,22 @@ impl Change {
         let mut known = Vec::from_iter(specs.flat_map(|it| it.enabled_addons()));
         known.retain(|it| it.policy != Some(AddonPolicy::Once));
         let old = BTreeMap::from_iter(self.old.addons());
-        self.new.addons().filter_map(move |(name, content)| {
+        let specs = self.new.control_planes.iter().map(|object| &object.spec);
+        let kept = Vec::from_iter(specs.flat_map(|spec| spec.enabled_addons()));
+        let dropped = known
+            .iter()
+            .filter(|addon| kept.iter().all(|other| other.name != addon.name));
+        let dropped = Vec::from_iter(dropped.map(|addon| {
+            format!(
+                "Addon {} is no longer kept up. What it has installed stays until you delete it.\n",
+                addon.name
+            )
+        }));
+        let applied = self.new.addons().filter_map(move |(name, content)| {
             let changes = known.iter().any(|it| it.name == name) && old.get(name) != Some(&content);
             changes.then(|| format!("Addon {name} is applied again, which may restart its pods.\n"))
-        })
+        });
+        applied.chain(dropped)
     }
 
     /// [`Self::review`] with what restarts. A stored spec that is wrong must not keep a manifest from correcting it.

@@ -80,7 +80,7 @@ fn details(cluster: &Cluster) -> String {
     for title in &cluster.deleted {
         let _ = writeln!(
             text,
-            "! {title} is no longer in the files, so a tool that prunes deletes it."
+            "! {title} is no longer in the files, so a tool that prunes deletes it, unless it is protected."
         );
     }
     text.extend(cluster.rollouts.iter().map(plan::text));

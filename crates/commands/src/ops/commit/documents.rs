@@ -140,6 +140,12 @@ impl Documents {
         self.objects.get(key)
     }
 
+    /// The ControlPlane that a cluster follows.
+    pub(super) fn leader_of(&self, cluster: &Key) -> Option<Key> {
+        let name = self.get(cluster)?.pointer("/spec/rollout/follows/name")?;
+        Some(cluster.beside("ControlPlane", name.as_str()?.to_owned()))
+    }
+
     /// Seedbed's objects of one cluster.
     pub(crate) fn objects_of(&self, cluster: &Key) -> impl Iterator<Item = &Key> + use<'_> {
         self.clusters.get(cluster).into_iter().flatten()
