@@ -74,7 +74,7 @@ const CHANGES: &[Step<Incident>] = steps![
     effects::always_pull_images,
     effects::change_that_stops_the_operator,
     effects::issuer_recipe,
-    kms::forgotten_keys,
+    kms::forgotten_secrets,
     kms::kms_recipe,
 ];
 

@@ -16,21 +16,27 @@ use super::cluster::{Cluster, blocks_of};
 use super::effects::{is_rolled_back, roll_out};
 use crate::workloads::without_failed_calls;
 
-/// A configuration of the user that lacks Seedbed's keys.
-pub fn forgotten_keys(cluster: &Cluster) -> Result<()> {
+/// A configuration of the user that has Seedbed's keys, and so is accepted, but uses them only for ConfigMaps.
+pub fn forgotten_secrets(cluster: &Cluster) -> Result<()> {
     let path = "/etc/kubernetes/kube-apiserver/own.yaml";
-    let content = "apiVersion: apiserver.config.k8s.io/v1\nkind: EncryptionConfiguration\n\
-        resources: [{resources: [secrets], providers: [{identity: {}}]}]\n";
+    let stored = cluster.get("secret/prod-encryption")?;
+    let keys = stored["data"].as_object().context("no keys")?.iter();
+    let keys = Vec::from_iter(keys.map(|(name, key)| json!({"name": name, "secret": key})));
+    let content = json!({
+        "apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration",
+        "resources": [{"resources": ["configmaps"], "providers": [{"secretbox": {"keys": keys}}, {"identity": {}}]}],
+    });
     let spec = json!({
         "apiServer": {"extraArgs": [{"name": "encryption-provider-config", "value": path}]},
-        "machineConfig": {"files": [{"path": path, "content": content}]},
+        "machineConfig": {"files": [{"path": path, "content": content.to_string()}]},
     });
     is_rolled_back(cluster, &spec, "kube-apiserver")
 }
 
 pub fn kms_recipe(cluster: &Cluster) -> Result<()> {
     cluster.run("kubectl create secret generic old --from-literal=key=readable")?;
-    let _plugins = start_plugins(cluster)?;
+    // The cluster needs them from now on.
+    Box::leak(Box::new(start_plugins(cluster)?));
     let blocks = blocks_of("rotation.md", "Moving to KMS")?;
     let [prepare, first, rewrite] = &blocks[..] else {
         anyhow::bail!("the recipe has other blocks");
