@@ -3,6 +3,7 @@
 use std::fmt::Debug;
 use std::future::ready;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::{Stream, StreamExt, TryStreamExt, stream};
@@ -40,19 +41,37 @@ pub fn watched<K>(
 where
     K: Resource + Clone + Debug + DeserializeOwned + Send + 'static,
 {
-    watcher(api, which.timeout(WATCH_SECONDS)).backoff(Pauses::default())
+    let pauses = Pauses::default();
+    let has_worked = Arc::clone(&pauses.has_worked);
+    let note = move |event: &watcher::Result<Event<K>>| {
+        if matches!(
+            event,
+            Ok(Event::InitDone | Event::Apply(_) | Event::Delete(_))
+        ) {
+            has_worked.store(true, Ordering::Relaxed);
+        }
+    };
+    watcher(api, which.timeout(WATCH_SECONDS))
+        .inspect(note)
+        .backoff(pauses)
 }
 
-/// The pauses of client-go: 0.8 s, doubled up to 30 s, and random extensions. They are short again after two minutes without a
-/// failure.
+/// The pauses of client-go: 0.8 s, doubled up to 30 s, and random extensions. They are short again as soon as the watch has
+/// worked: a rollout of the seed breaks it a few times for each API server, and would end up waiting a minute for its own status.
 #[derive(Default)]
-struct Pauses(watcher::DefaultBackoff);
+struct Pauses {
+    growing: watcher::DefaultBackoff,
+    has_worked: Arc<AtomicBool>,
+}
 
 impl Iterator for Pauses {
     type Item = Duration;
 
     fn next(&mut self) -> Option<Duration> {
-        self.0.next()
+        if self.has_worked.swap(false, Ordering::Relaxed) {
+            self.growing.reset();
+        }
+        self.growing.next()
     }
 }
 
@@ -193,7 +212,7 @@ pub fn node_pools(
 mod tests {
     use std::convert::Infallible;
     use std::pin::pin;
-    use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::sync::atomic::AtomicUsize;
 
     use bytes::Bytes;
     use http_body::Frame;
@@ -255,6 +274,30 @@ mod tests {
         assert!(tokio::time::timeout(hour, watch).await.is_err());
         let lists = lists.load(Ordering::Relaxed);
         assert!((10..200).contains(&lists), "{lists} in an hour");
+    }
+
+    /// Each API server that restarts ends the watch, and the next one no longer has its resource version.
+    #[tokio::test(start_paused = true)]
+    async fn pauses_do_not_grow_while_api_servers_restart_in_turn() {
+        let server = tower::service_fn(|request: http::Request<Body>| async move {
+            let body = match request
+                .uri()
+                .query()
+                .unwrap_or_default()
+                .contains("watch=true")
+            {
+                true => {
+                    r#"{"type": "ERROR", "object": {"status": "Failure", "reason": "Expired", "code": 410}}"#
+                }
+                false => r#"{"metadata": {"resourceVersion": "1"}, "items": []}"#,
+            };
+            http::Response::builder().body(Body::from(format!("{body}\n").into_bytes()))
+        });
+        let api = Api::<ConfigMap>::all(Client::new(server, "default"));
+        let lists =
+            watched(api, every()).filter(|event| ready(matches!(event, Ok(Event::InitDone))));
+        let ten = tokio::time::timeout(Duration::from_secs(20), lists.take(10).count());
+        assert_eq!(ten.await, Ok(10));
     }
 
     /// Meanwhile, nobody acts on what users apply.
