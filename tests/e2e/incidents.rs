@@ -70,6 +70,7 @@ const FAULTS: &[Step<Incident>] = steps![
 const CHANGES: &[Step<Incident>] = steps![
     effects::replaced_issuer,
     effects::other_audience,
+    effects::late_crash,
     effects::no_rbac,
     effects::always_pull_images,
     effects::change_that_stops_the_operator,

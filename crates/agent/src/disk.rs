@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{XattrFlags, fsetxattr, getxattr};
 
-use crate::machine::{MachinePod, says_the_same};
+use crate::machine::{MachinePod, means_the_same};
 
 /// Prefix of staged files. The kubelet ignores manifests whose name starts with a dot.
 const STAGED: &str = ".seedbed-";
@@ -175,7 +175,7 @@ pub(super) fn kept(path: &Path) -> io::Result<Vec<u8>> {
 pub(super) fn is_reworded(path: &Path) -> bool {
     let now = fs::read(place(path));
     let versions = now.and_then(|now| Ok((kept(path)?, now)));
-    versions.is_ok_and(|(old, now)| says_the_same(&old, &now))
+    versions.is_ok_and(|(old, now)| means_the_same(path, &old, &now))
 }
 
 /// Deletes the staged and the kept version, if there are any.

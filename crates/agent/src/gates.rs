@@ -12,17 +12,24 @@ use crate::machine::{API_SERVER_PAUSE, MachinePod, PodProbe, RestartStep};
 
 /// Interval between probes. A pod that restarts is away for longer.
 const PAUSE: Duration = Duration::from_millis(500);
-/// Successful probes after which a pod counts as started. The count restarts if the pod stops listening, as in a crash loop,
-/// but not if a probe fails, because the machine may only be busy.
-const ANSWERS: u32 = 10;
 /// Probes without a listening pod after which its kubelet may be holding it back: one minute.
 const HELD: u32 = 120;
 /// How long a kubelet may take to notice a manifest. It watches the folder, and reads all manifests every 20 seconds.
-const NOTICE: Duration = Duration::from_secs(25);
+pub(super) const NOTICE: Duration = Duration::from_secs(25);
 /// Timeout of a connection.
 const PATIENCE: Duration = Bound::ReadinessMilliseconds.time();
 /// Timeout of the probe for a report, for which the operator does not wait long.
 const GLANCE: Duration = Duration::from_secs(1);
+
+/// How many successful probes make a pod count as started. The count restarts if the pod stops listening, as in a crash loop, but
+/// not if a probe fails, because the machine may only be busy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Proof {
+    /// Enough to go on with the next step.
+    Answers = 1,
+    /// Enough to end a change.
+    Stays = 10,
+}
 
 /// State of a pod as its probe sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,12 +49,13 @@ enum PodState {
 pub(super) async fn wait<K: Future<Output = ()>>(
     step: &RestartStep,
     probe: Option<&PodProbe>,
+    proof: Proof,
     free: impl Fn() -> K,
 ) -> Result<(), String> {
     match probe {
         Some(probe) => {
             let gate = Gate::new(probe);
-            watch(step, probe, || gate.check(), free).await
+            watch(step, probe, proof, || gate.check(), free).await
         }
         None if *step == RestartStep::Pause => {
             sleep(API_SERVER_PAUSE).await;
@@ -63,9 +71,13 @@ pub(super) async fn wait<K: Future<Output = ()>>(
 }
 
 /// Waits until a pod answers whose predecessor is known to have ended.
-pub(super) async fn wait_for_start(pod: MachinePod, probe: &PodProbe) -> Result<(), String> {
+pub(super) async fn wait_for_start(
+    pod: MachinePod,
+    probe: &PodProbe,
+    proof: Proof,
+) -> Result<(), String> {
     let gate = Gate::new(probe);
-    let started = timeout(probe.start, starts(|| gate.check(), || async {})).await;
+    let started = timeout(probe.start, starts(proof, || gate.check(), || async {})).await;
     started.map_err(|_| late(pod.name(), "answered", probe.start))
 }
 
@@ -98,6 +110,7 @@ async fn check_once(probe: &PodProbe) -> Option<PodState> {
 async fn watch<F: Future<Output = PodState>, K: Future<Output = ()>>(
     step: &RestartStep,
     probe: &PodProbe,
+    proof: Proof,
     check: impl Fn() -> F,
     free: impl Fn() -> K,
 ) -> Result<(), String> {
@@ -119,7 +132,7 @@ async fn watch<F: Future<Output = PodState>, K: Future<Output = ()>>(
     if is_stopped {
         return Ok(());
     }
-    let started = timeout(probe.start, starts(&check, free)).await;
+    let started = timeout(probe.start, starts(proof, &check, free)).await;
     started.map_err(|_| late(pod, "answered", probe.start))
 }
 
@@ -144,11 +157,12 @@ async fn ends<F: Future<Output = PodState>>(check: impl Fn() -> F, is_stopped: b
 }
 
 async fn starts<F: Future<Output = PodState>, K: Future<Output = ()>>(
+    proof: Proof,
     check: impl Fn() -> F,
     free: impl Fn() -> K,
 ) {
     let (mut answers, mut gone) = (0, 0);
-    while answers < ANSWERS {
+    while answers < proof as u32 {
         sleep(PAUSE).await;
         (answers, gone) = match check().await {
             PodState::Answers => (answers + 1, 0),
@@ -249,7 +263,7 @@ mod tests {
             });
             ready(now.map_or(PodState::Answers, |(_, seen)| *seen))
         };
-        let done = watch(step, &probe(), check, || ready(())).await;
+        let done = watch(step, &probe(), Proof::Stays, check, || ready(())).await;
         done.is_ok().then(|| began.elapsed().as_secs())
     }
 
@@ -317,7 +331,10 @@ mod tests {
             ready(())
         };
         let restart = RestartStep::Restart(MachinePod::ApiServer);
-        assert_eq!(watch(&restart, &probe(), check, free).await, Ok(()));
+        assert_eq!(
+            watch(&restart, &probe(), Proof::Stays, check, free).await,
+            Ok(())
+        );
         assert_eq!(restarts.get(), 1);
     }
 

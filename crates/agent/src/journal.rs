@@ -355,13 +355,14 @@ impl Restart {
     /// The steps that undo a change on the host: those that have begun, and the start of each pod that these have touched.
     fn undoing(&self, planned: &[RestartStep]) -> Vec<RestartStep> {
         let begun = planned.len().saturating_sub(self.steps.len()) + 1;
+        let is_away = |pod: MachinePod| pod != MachinePod::Etcd && matches!(found(Path::new(&pod.manifest())), Ok(None));
         let is_touched = |step: &RestartStep| match step {
             RestartStep::Restart(pod) => {
                 let mut files = self.files.iter().filter(|file| file.old != file.new);
                 let is_new = files.any(|file| file.old.path == pod.manifest());
                 let mut steps = planned.iter().take(begun);
                 steps.any(|step| *step == RestartStep::Stop(*pod))
-                    || (is_new && self.has_put(&pod.manifest()))
+                    || (is_new && (self.has_put(&pod.manifest()) || is_away(*pod)))
             }
             _ => false,
         };
@@ -399,6 +400,12 @@ impl Restart {
     pub(super) fn has_put(&self, path: &str) -> bool {
         let now = found(Path::new(path)).ok().flatten();
         now.is_some_and(|now| self.files.iter().any(|file| file.new == now))
+    }
+
+    /// Whether the old version of a file that changes is still in place.
+    pub(super) fn has_old(&self, path: &str) -> bool {
+        let now = found(Path::new(path)).ok().flatten();
+        now.is_some_and(|now| self.files.iter().any(|file| file.old == now && file.new != now))
     }
 
     /// Removes a file until [`Self::put`] restores it. `false`: somebody has edited it.

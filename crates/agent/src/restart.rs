@@ -17,12 +17,18 @@ use crate::machine::host::HostChange;
 use crate::machine::notes::Confirmation;
 use crate::machine::{
     Change, KUBELET_CONFIG, KUBELET_FLAGS, KubeletChange, MachinePod, PodProbe, Refusal,
-    ReportedFile, RestartStep, kubelet_probe, needed_steps, new_in_manifest, pod_probe,
-    says_the_same, seen_folders,
+    ReportedFile, RestartStep, kubelet_probe, means_the_same, needed_steps, new_in_manifest,
+    pod_probe, seen_folders,
 };
 
 /// How long an API server may take to start after a boot. Its agent starts at the same time.
 const START: Duration = Duration::from_secs(300);
+
+/// The steps that are made together.
+pub(super) const BOTH_CONTROLLERS: [RestartStep; 2] = [
+    RestartStep::Restart(MachinePod::ControllerManager),
+    RestartStep::Restart(MachinePod::Scheduler),
+];
 
 /// Notes a change by its `name`. Does nothing if the last one had the same name.
 pub(super) fn begin(
@@ -120,7 +126,7 @@ fn old(found: &[ReportedFile], path: &str) -> Result<ReportedFile, Refusal> {
 fn is_reworded(change: &Change, path: &str) -> bool {
     let old = disk::read(Path::new(path));
     let new = change.files.get(path).map(|file| &file.content);
-    new.is_some_and(|new| old.is_ok_and(|old| says_the_same(&old, new)))
+    new.is_some_and(|new| old.is_ok_and(|old| means_the_same(Path::new(path), &old, new)))
 }
 
 /// Stages the files of a change that differ from those that were `found`.
@@ -241,16 +247,15 @@ pub(super) fn next(
     Ok(Some((step, probe)))
 }
 
-/// Makes the step after the next one, too, if it restarts the scheduler after the controller manager. Neither needs the other,
-/// and a kubelet lets each new pod wait for 10 to 15 s, because the old one still has its name. Returns it as [`next`] does.
+/// Makes the step after the next one, too, if it restarts the scheduler after the controller manager. Neither needs the other.
+/// Returns it as [`next`] does.
 pub(super) fn beside(
     settings: &Settings,
 ) -> Result<Option<(RestartStep, Option<PodProbe>)>, ChangeError> {
     let journal = Journal::read(&settings.state, &[]);
     let pod = MachinePod::Scheduler;
-    let both = [MachinePod::ControllerManager, pod].map(RestartStep::Restart);
     let restart = journal.restarting();
-    match restart.filter(|restart| restart.steps.starts_with(&both)) {
+    match restart.filter(|restart| restart.steps.starts_with(&BOTH_CONTROLLERS)) {
         Some(restart) if restart.put(&pod.manifest())? => {
             Ok(Some((RestartStep::Restart(pod), probe(pod, settings))))
         }

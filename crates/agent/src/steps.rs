@@ -4,14 +4,16 @@ use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::{join_all, try_join_all};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::changes::ChangeError;
+use super::gates::Proof;
 use super::journal::{Journal, Restart};
 use super::{
-    Agent, RETRY, Settings, alone, crash_loop, effects, gates, host, last_line, program, reboot, restart,
-    restore, static_pods,
+    Agent, RETRY, Settings, alone, crash_loop, effects, gates, host, last_line, old_pods, program,
+    reboot, restart, restore, static_pods,
 };
 use crate::machine::host::{REBOOT_STEP, WRITE_HOST_FILES};
 use crate::machine::{KubeletChange, MachinePod, PodProbe, RestartStep};
@@ -26,11 +28,17 @@ impl Agent {
     pub(super) async fn restart(self: &Arc<Self>, on_host: bool) {
         let mut may_be_held = !on_host && self.lacks_api_server().await;
         effects::note_baseline(&self.settings, on_host).await;
+        let mut unproven = Vec::new();
         loop {
+            // A kubelet that is held ends no pod.
+            if !may_be_held {
+                let end = move |settings: &Settings| old_pods::end(settings, on_host);
+                old_pods::wait(Arc::clone(self).work(end).await.unwrap_or_default()).await;
+            }
             let next = move |settings: &Settings| restart::next(settings, on_host);
             let seen = match Arc::clone(self).work(next).await {
                 Ok(None) => return,
-                Ok(Some((step, probe))) => self.watch(step, probe, may_be_held).await,
+                Ok(Some(step)) => self.watch(step, may_be_held, &mut unproven).await,
                 Err(ChangeError::Refused(refusal)) => vec![Err(refusal.to_string())],
                 Err(error) => {
                     tracing::warn!(%error, "nothing can restart with new files yet");
@@ -39,33 +47,61 @@ impl Agent {
                 }
             };
             for seen in seen {
-                may_be_held |= !on_host && seen.is_err();
+                if seen.is_err() {
+                    may_be_held |= !on_host;
+                    unproven.clear();
+                }
                 self.note(seen).await;
             }
         }
     }
 
     /// Waits for a step, and for the one that may be made beside it. Returns their results in order, up to the first failure.
+    ///
+    /// A change goes on at a pod's first answer, and that pod is then `unproven`. Its last step watches all of them together.
     async fn watch(
         self: &Arc<Self>,
-        step: RestartStep,
-        probe: Option<PodProbe>,
+        first: (RestartStep, Option<PodProbe>),
         may_be_held: bool,
+        unproven: &mut Vec<(MachinePod, PodProbe)>,
     ) -> Vec<Result<(), String>> {
-        tracing::info!(%step, "new files for what reads them at its start");
-        let first = wait(&self.settings, step, probe, || {
-            Arc::clone(self).free_pod(may_be_held)
-        });
         // After an error, that step has its own turn.
-        let Ok(Some((step, probe))) = Arc::clone(self).work(restart::beside).await else {
-            return vec![first.await];
+        let second = Arc::clone(self).work(restart::beside).await.ok().flatten();
+        let steps = Vec::from_iter([first].into_iter().chain(second));
+        let journal = Journal::read(&self.settings.state, &[]);
+        let goes_on = journal
+            .restarting()
+            .is_some_and(|restart| restart.failed.is_none() && restart.steps.len() > steps.len());
+        let to_prove = if goes_on {
+            Vec::new()
+        } else {
+            std::mem::take(unproven)
         };
-        tracing::info!(%step, "new files for what reads them at its start");
-        // One restart of the kubelet frees both pods.
-        match tokio::join!(first, wait(&self.settings, step, probe, || ready(()))) {
-            (Ok(()), second) => vec![Ok(()), second],
-            (failed, _) => vec![failed],
+        let waits = steps.into_iter().enumerate().map(|(index, (step, probe))| {
+            tracing::info!(%step, "new files for what reads them at its start");
+            let proof = match (&step, &probe) {
+                (RestartStep::Restart(pod), Some(probe)) if goes_on => {
+                    unproven.push((*pod, probe.clone()));
+                    Proof::Answers
+                }
+                _ => Proof::Stays,
+            };
+            // One restart of the kubelet frees both pods.
+            let free = move || Arc::clone(self).free_pod(may_be_held && index == 0);
+            wait(&self.settings, step, probe, proof, free)
+        });
+        let on_host = journal.restarting().is_some_and(Restart::is_on_host);
+        let proofs = to_prove
+            .into_iter()
+            .map(|(pod, probe)| stays(&self.settings, pod, probe, on_host));
+        let (mut seen, proven) = tokio::join!(join_all(waits), try_join_all(proofs));
+        if let (Some(last), Err(why)) = (seen.last_mut(), proven) {
+            // It is the earlier failure, and may be the cause of the later one.
+            *last = Err(why);
         }
+        let failure = seen.iter().position(Result::is_err);
+        seen.truncate(failure.map_or(seen.len(), |index| index + 1));
+        seen
     }
 
     /// Retries only the note. Repeating the step would restart the kubelet and all static pods until the disk has room.
@@ -86,7 +122,7 @@ impl Agent {
         let stopped = Arc::clone(self).work(restart::bring_back_api_server);
         if let Ok(Some((step, probe))) = stopped.await {
             // If it does not answer, the change may be what repairs it.
-            let _ = wait(&self.settings, step, probe, || ready(())).await;
+            let _ = wait(&self.settings, step, probe, Proof::Stays, || ready(())).await;
             sleep(HEARD).await;
         }
     }
@@ -116,6 +152,7 @@ async fn wait<K: Future<Output = ()>>(
     settings: &Settings,
     step: RestartStep,
     probe: Option<PodProbe>,
+    proof: Proof,
     free: impl Fn() -> K,
 ) -> Result<(), String> {
     let (own, of_host) = (settings.clone(), step.clone());
@@ -133,10 +170,10 @@ async fn wait<K: Future<Output = ()>>(
             (RestartStep::Restart(pod), Some(probe))
                 if kubelet.is_some_and(KubeletChange::is_minor) =>
             {
-                gates::wait_for_start(*pod, probe).await
+                gates::wait_for_start(*pod, probe, proof).await
             }
             _ => tokio::select! {
-                seen = gates::wait(&step, probe.as_ref(), free) => seen,
+                seen = gates::wait(&step, probe.as_ref(), proof, free) => seen,
                 why = crash_loop::of_kubelet(&step) => Err(why),
             },
         }
@@ -146,7 +183,8 @@ async fn wait<K: Future<Output = ()>>(
         seen = give_way(settings, goes_back), if matches!(step, RestartStep::Restart(_)) => seen,
     };
     let Err(why) = seen else {
-        let judged = restart.filter(|_| step == RestartStep::Restart(MachinePod::ApiServer) && !goes_back);
+        let judged =
+            restart.filter(|_| step == RestartStep::Restart(MachinePod::ApiServer) && !goes_back);
         return match judged {
             Some(restart) => Box::pin(effects::check(settings, &restart.name)).await,
             None => Ok(()),
@@ -158,6 +196,25 @@ async fn wait<K: Future<Output = ()>>(
         RestartStep::Restart(pod) => last_line::of_pod(&settings, pod, on_host, &why),
         _ => why,
     });
+    Err(quoted.await.map_err(|error| error.to_string())?)
+}
+
+/// Waits until a pod that has answered once keeps doing so.
+async fn stays(
+    settings: &Settings,
+    pod: MachinePod,
+    probe: PodProbe,
+    on_host: bool,
+) -> Result<(), String> {
+    let seen = tokio::select! {
+        seen = gates::wait_for_start(pod, &probe, Proof::Stays) => seen,
+        seen = give_way(settings, false) => seen,
+    };
+    let Err(why) = seen else {
+        return Ok(());
+    };
+    let settings = settings.clone();
+    let quoted = spawn_blocking(move || last_line::of_pod(&settings, pod, on_host, &why));
     Err(quoted.await.map_err(|error| error.to_string())?)
 }
 

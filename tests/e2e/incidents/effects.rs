@@ -52,6 +52,16 @@ pub fn other_audience(cluster: &Cluster) -> Result<()> {
     )
 }
 
+/// The scheduler answers, and is killed two seconds later. By then, the visit has gone on to the kubelet.
+pub fn late_crash(cluster: &Cluster) -> Result<()> {
+    let probe = json!({"httpGet": {"path": "/none"}, "initialDelaySeconds": 2, "periodSeconds": 1, "failureThreshold": 1});
+    let container = json!({"name": "kube-scheduler", "startupProbe": null, "livenessProbe": probe});
+    let mut spec = argument("event-ttl", "2h");
+    spec["patches"] = json!([{"target": "kube-scheduler", "patch": json!({"spec": {"containers": [container]}}).to_string()}]);
+    spec["kubelet"] = json!({"config": {"maxPods": 100}});
+    is_rolled_back(cluster, &spec, "kube-scheduler has not answered")
+}
+
 pub fn no_rbac(cluster: &Cluster) -> Result<()> {
     write_wrong(cluster, &argument("authorization-mode", "Node"))?;
     cluster.refuses(WRONG, &["lacks RBAC"])

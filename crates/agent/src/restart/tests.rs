@@ -2,6 +2,7 @@
 
 mod agreed;
 mod booted;
+mod ended_first;
 mod interrupted;
 mod kubelet;
 mod overwritten;

@@ -78,8 +78,8 @@ pub use report::{
     MIN_FREE_SPACE, MachineReport, ReportedFile, RestartProgress, lasting, seen_folders,
 };
 pub use running::{
-    PodProbe, etcd_folders, kubelet_probe, main_image, new_in_manifest, pod_probe, says_the_same,
-    stale_checkpoints,
+    PodProbe, etcd_folders, kubelet_probe, main_image, means_the_same, new_in_manifest, pod_probe,
+    says_the_same, stale_checkpoints,
 };
 pub use steps::{API_SERVER_PAUSE, RestartStep, needed_steps, restart_steps};
 

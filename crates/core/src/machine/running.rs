@@ -1,6 +1,7 @@
 //! What a manifest says of the pod that runs from it, for others than its kubelet, and what a kubelet's configuration says of
 //! the kubelet.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -171,6 +172,18 @@ pub fn new_in_manifest(old: &[u8], new: &[u8]) -> Vec<String> {
 pub fn says_the_same(old: &[u8], new: &[u8]) -> bool {
     let old = parsed(old);
     old.is_some() && old == parsed(new)
+}
+
+/// The same for two versions of the file at `path`. etcd and its clients trust all CAs of their bundle, in whichever order, and a
+/// rotation reorders that when the new CA begins to sign.
+#[doc(hidden)]
+pub fn means_the_same(path: &Path, old: &[u8], new: &[u8]) -> bool {
+    let certificates = |bundle: &[u8]| {
+        let bundle = String::from_utf8_lossy(bundle);
+        BTreeSet::from_iter(bundle.split("-----BEGIN").map(|one| one.trim().to_owned()))
+    };
+    says_the_same(old, new)
+        || (path.ends_with("etcd/ca.crt") && certificates(old) == certificates(new))
 }
 
 pub(super) fn spec(manifest: &[u8]) -> Option<PodSpec> {
