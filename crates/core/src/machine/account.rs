@@ -359,7 +359,12 @@ impl Account {
         let unfit = files.into_iter().chain(only_a_boot.then_some(ONLY_A_BOOT));
         let unfit: Vec<&str> = unfit.collect();
         if !unfit.is_empty() {
-            let why = format!("{instead} for {}", unfit.join(", "));
+            // A change that is not the rollout's, such as a larger quota, takes a manifest away for a while.
+            let is_busy = self.last_restart.iter().any(|last| last.step.is_some());
+            let why = match is_busy {
+                true => "its agent is making another change".to_owned(),
+                false => format!("{instead} for {}", unfit.join(", ")),
+            };
             return Some(why.into());
         }
         let is_behind = !self.lacking.is_empty();
