@@ -133,7 +133,7 @@ bounds! {
     YamlAliases = 64 Items, "aliases of a YAML document", "rejected with an explanation";
     YamlReplayedNodes = 512 Items, "nodes that the aliases of a YAML document expand to",
         "rejected with an explanation";
-    YamlDocuments = 64 Items, "documents of one patch, kubeadm configuration or manifest", "rejected with an explanation";
+    YamlDocuments = 64 Items, "documents of one patch or kubeadm configuration", "rejected with an explanation";
     PatchBytes = 65_536 Bytes, "one patch as JSON, with its aliases expanded", "rejected with an explanation";
     PatchDepth = 24 Depth, "one patch", "rejected with an explanation";
     PatchOperations = 256 Items, "operations of all JSON patches of one target on one machine", "rejected with an explanation";

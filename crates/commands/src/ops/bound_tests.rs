@@ -3,6 +3,13 @@
 use seedbed_core::bounds::Bound;
 
 #[test]
+fn one_file_may_have_the_objects_of_many_clusters() {
+    assert!(crate::ops::manifest::is_read(
+        &"kind: Secret\n---\n".repeat(5000)
+    ));
+}
+
+#[test]
 fn every_bound_holds_at_its_edge_and_above() {
     Bound::ManifestBytes.assert_holds(|size| crate::ops::manifest::is_read(&" ".repeat(size)));
     Bound::ManifestNodes.assert_holds(|size| {

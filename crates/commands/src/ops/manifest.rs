@@ -441,8 +441,9 @@ fn documents(name: &str, text: Vec<u8>) -> Result<Vec<Value>, ManifestError> {
     let text = input::text(text).ok_or_else(|| ManifestError::NotText(name.to_owned()))?;
     let mut options = yaml::bounded();
     if let Some(budget) = &mut options.budget {
-        // An inventory has more nodes than a patch.
+        // An inventory has more nodes than a patch, and Kustomize prints a whole repository into one file.
         budget.max_nodes = Bound::ManifestNodes.limit();
+        budget.max_documents = Bound::ManifestNodes.limit();
     }
     let documents = yaml::documents(&text, options)
         .map_err(|error| ManifestError::NotYaml(name.to_owned(), Box::new(error)))?;
