@@ -4,7 +4,6 @@
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
@@ -13,16 +12,19 @@ use testbed::https::{Authority, server_config};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 
+use super::visits::Visits;
+
 const CLIENT_PORT: u16 = 2379;
 const VERSION: &str = "3.7.0";
 const RAFT_TERM: u64 = 2;
 const RAFT_INDEX: u64 = 1_000;
 
-/// The members of all clusters, with a count of Status requests.
+/// The members of all clusters.
 #[derive(Default)]
 pub struct Members {
     members: HashMap<Ipv4Addr, Member>,
-    asked: AtomicU64,
+    /// Requests for their status.
+    pub visits: Visits,
 }
 
 struct Member {
@@ -62,11 +64,6 @@ impl Members {
         Ok(())
     }
 
-    /// Number of Status requests so far.
-    pub fn asked(&self) -> u64 {
-        self.asked.load(Ordering::Relaxed)
-    }
-
     /// Serves until the future is dropped.
     pub async fn serve(self: Arc<Self>) -> Result<()> {
         let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, CLIENT_PORT)).await?;
@@ -90,7 +87,7 @@ impl Members {
             let (request, mut reply) = request?;
             let body = match request.uri().path() {
                 "/etcdserverpb.Maintenance/Status" => {
-                    self.asked.fetch_add(1, Ordering::Relaxed);
+                    self.visits.note(address);
                     Some(&member.status)
                 }
                 "/etcdserverpb.KV/Range" => Some(&member.range),

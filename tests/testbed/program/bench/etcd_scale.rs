@@ -39,11 +39,11 @@ pub fn measure(stage: &Stage, count: usize, watched: Duration, report: &mut Repo
             .buffer_unordered(APPLIED_AT_ONCE)
             .try_collect::<()>()
             .await?;
-        seed::wait_for_all::<EtcdCluster>(&client, count, "MachineConfigsPublished").await?;
+        seed::wait_for_all::<EtcdCluster>(&client, count, &["MachineConfigsPublished"]).await?;
         let members = Arc::new(members(&client, &names).await?);
         let serve = Arc::clone(&members).serve();
         while_serving(serve, async {
-            seed::wait_for_all::<EtcdCluster>(&client, count, "EtcdHealthy").await?;
+            seed::wait_for_all::<EtcdCluster>(&client, count, &["EtcdHealthy"]).await?;
             // Time for two more reconciles of each cluster.
             tokio::time::sleep(Duration::from_secs(30)).await;
             watch(&operator, &members, count, watched, report).await
@@ -60,11 +60,11 @@ async fn watch(
     report: &mut Report,
 ) -> Result<()> {
     say(&format!("{count} etcd clusters: watched for {watched:?}"));
-    let (before, asked) = (operator.usage()?, members.asked());
+    let (before, asked) = (operator.usage()?, members.visits.count());
     let began = Instant::now();
     tokio::time::sleep(watched).await;
     let took = began.elapsed().as_secs_f64();
-    let (after, asked) = (operator.usage()?, members.asked() - asked);
+    let (after, asked) = (operator.usage()?, members.visits.count() - asked);
     ensure!(asked > 0, "no member was asked");
     let each = 1000.0 * (after.cpu - before.cpu).as_secs_f64() / took / number(count);
     report.goal(

@@ -9,7 +9,8 @@
 //! - `delivery`: a cluster that a seed sets up, compared with `seedbed up`, and a spare
 //! - `adopt`: `seedbed adopt` of a cluster that kubeadm has made
 //! - `publish`: latency and scale of publishing machine configs
-//! - `idle`, `idle_agents`: cost of a settled operator, without and with many agents
+//! - `idle`: cost of a settled operator
+//! - `probes`: whether many control planes are probed on time, and at what cost
 //! - `fleet`: `seedbed status -A`, the dashboard and a scrape, with the same control planes
 //! - `tokens`: tokens of many node pools, with `probe` for control planes meanwhile
 //! - `commit`: `seedbed plan --old` for many clusters
@@ -21,11 +22,13 @@
 //! - `upgrade`: the next minor release, compared with kubeadm; a `testbed::mirror` has the kubelet
 //!
 //! `operator` and `seed` read figures, `milestones` finds out when a control plane is complete, `trio` has three machines,
-//! and `report` prints the results. `etcd_double` and `machine_double` are fakes of machines, served by `testbed::https`.
+//! and `report` prints the results. `etcd_double`, `machine_double` and `api_double` are fakes, served by `testbed::https`, and
+//! `visits` notes when they are asked.
 //!
 //! To add a benchmark, add a variant of [`Benchmark`] and a file.
 
 mod adopt;
+mod api_double;
 mod backup;
 mod bring_up;
 mod commit;
@@ -35,12 +38,12 @@ mod etcd_scale;
 mod fleet;
 mod footprint;
 mod idle;
-mod idle_agents;
 mod machine_double;
 mod milestones;
 mod objects;
 mod operator;
 mod probe;
+mod probes;
 mod publish;
 mod report;
 mod rescue;
@@ -51,6 +54,7 @@ mod servers;
 mod tokens;
 mod trio;
 mod upgrade;
+mod visits;
 mod workloads;
 
 use std::time::Duration;
@@ -82,8 +86,10 @@ pub enum Benchmark {
     Latency,
     /// Many ControlPlanes at once, each count on a fresh seed: time, requests, CPU and memory.
     Scale,
-    /// Writes, memory and CPU of a settled operator, with one control plane, and with many that have agents.
+    /// Writes, memory and CPU of a settled operator with one control plane.
     Idle,
+    /// Whether many control planes are probed on time, after a start of the operator and later, and at what cost.
+    Probes,
     /// `seedbed status -A`, the dashboard's first view and a scrape of the operator, with many control planes.
     Fleet,
     /// CPU and memory for many settled etcd clusters.
@@ -127,10 +133,10 @@ pub struct Arguments {
     /// Number of node pools for `tokens`.
     #[arg(long, default_value_t = 1000)]
     pools: usize,
-    /// Number of etcd clusters for `etcd-scale`, and of control planes with agents for `idle` and `fleet`.
+    /// Number of etcd clusters for `etcd-scale`, and of control planes with agents for `probes` and `fleet`.
     #[arg(long, default_value_t = 1000)]
     clusters: usize,
-    /// Seconds to measure a settled operator (default: 180, and 300 with many agents).
+    /// Seconds to measure a settled operator (default: 180, and twice 330 for `probes`).
     #[arg(long)]
     idle_seconds: Option<u64>,
 }
@@ -148,13 +154,14 @@ impl Arguments {
 /// Runs the benchmarks, cheapest first, and prints what they measured as a table.
 pub fn bench(arguments: &Arguments) -> Result<()> {
     let mut report = Report::default();
-    let measured = measure(arguments, &mut report);
+    let measured = measure_operator(arguments, &mut report)
+        .and_then(|()| measure_clusters(arguments, &mut report));
     // Also after a failure, because earlier results are still useful.
     report.print();
     measured
 }
 
-fn measure(arguments: &Arguments, report: &mut Report) -> Result<()> {
+fn measure_operator(arguments: &Arguments, report: &mut Report) -> Result<()> {
     if arguments.includes(Benchmark::Footprint) {
         footprint::measure(report)?;
     }
@@ -167,8 +174,10 @@ fn measure(arguments: &Arguments, report: &mut Report) -> Result<()> {
     if arguments.includes(Benchmark::Idle) {
         let watched = arguments.idle(IDLE);
         on_a_stage(|stage| idle::measure(stage, watched, report))?;
-        let (count, watched) = (arguments.clusters, arguments.idle(idle_agents::ROUND));
-        on_a_stage(|stage| idle_agents::measure(stage, count, watched, report))?;
+    }
+    if arguments.includes(Benchmark::Probes) {
+        let (count, watched) = (arguments.clusters, arguments.idle(probes::ROUND));
+        on_a_stage(|stage| probes::measure(stage, count, watched, report))?;
     }
     if arguments.includes(Benchmark::Fleet) {
         on_a_stage(|stage| fleet::measure(stage, arguments.clusters, report))?;
@@ -187,6 +196,10 @@ fn measure(arguments: &Arguments, report: &mut Report) -> Result<()> {
         }
         publish::compare(&runs, report);
     }
+    Ok(())
+}
+
+fn measure_clusters(arguments: &Arguments, report: &mut Report) -> Result<()> {
     if arguments.includes(Benchmark::BringUp) {
         let (rounds, watched) = (arguments.rounds, arguments.idle(IDLE));
         on_a_stage(|stage| bring_up::measure(stage, rounds, watched, report))?;

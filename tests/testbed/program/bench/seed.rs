@@ -136,28 +136,34 @@ fn route(stage: &Stage, route: &[&str]) -> Result<()> {
     progress::output(&mut ip).map(drop)
 }
 
-/// Waits until a condition is true for `count` objects of a kind.
-pub async fn wait_for_all<K>(client: &Client, count: usize, condition: &str) -> Result<()>
+/// Waits until these conditions are true for `count` objects of a kind.
+pub async fn wait_for_all<K>(client: &Client, count: usize, conditions: &[&str]) -> Result<()>
 where
     K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
     K: Clone + Debug + DeserializeOwned + Serialize,
 {
     let api: Api<K> = Api::namespaced(client.clone(), NAMESPACE);
     let pause = LOOK * u32::try_from(1 + count / 100)?;
-    until_within(&format!("{condition} of {count}"), LIMIT, async || {
-        tokio::time::sleep(pause).await;
-        let list = serde_json::to_value(api.list(&ListParams::default()).await?.items)?;
-        let objects = list.as_array().context("no list")?;
-        let says = |object: &&Value| condition_of(object, condition) == Some("True");
-        let other = objects.iter().find(|object| !says(object));
-        let other = other.map(|object| {
-            let name = &object["metadata"]["name"];
-            format!(", but not {name}\n{:#}", object["status"])
-        });
-        let done = objects.iter().filter(says).count();
-        let other = other.unwrap_or_default();
-        ensure!(done == count, "true for {done}{other}");
-        Ok(())
-    })
+    until_within(
+        &format!("{} of {count}", conditions.join(", ")),
+        LIMIT,
+        async || {
+            tokio::time::sleep(pause).await;
+            let list = serde_json::to_value(api.list(&ListParams::default()).await?.items)?;
+            let objects = list.as_array().context("no list")?;
+            let says = |object: &&Value| {
+                (conditions.iter()).all(|condition| condition_of(object, condition) == Some("True"))
+            };
+            let other = objects.iter().find(|object| !says(object));
+            let other = other.map(|object| {
+                let name = &object["metadata"]["name"];
+                format!(", but not {name}\n{:#}", object["status"])
+            });
+            let done = objects.iter().filter(says).count();
+            let other = other.unwrap_or_default();
+            ensure!(done == count, "true for {done}{other}");
+            Ok(())
+        },
+    )
     .await
 }

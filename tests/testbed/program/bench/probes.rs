@@ -1,0 +1,174 @@
+//! Whether many control planes with agents are probed on time, and at what cost.
+//!
+//! The machines are fakes (`machine_double`, `etcd_double`): 3,000 real ones would not fit on one computer. The operator sends
+//! them the same requests as real machines, and finds every control plane whole and up to date, with all checks passed.
+
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use k8s_openapi::api::core::v1::Secret;
+use kube::{Api, Client};
+use seedbed::crd::ControlPlane;
+use testbed::agent;
+use testbed::https::while_serving;
+use testbed::progress::{Progress, say};
+use testbed::stage::{NAMESPACE, Stage};
+
+use super::etcd_double::Members;
+use super::machine_double::{Booted, Machines};
+use super::operator::{Operator, Usage};
+use super::report::{Report, mebibytes, number, seconds};
+use super::visits::Visits;
+use super::{etcd_scale, objects, publish, seed};
+use crate::user_data;
+
+const CPU_GOAL: f64 = 0.3;
+/// For each control plane of a thousand, in MiB.
+const MEMORY_GOAL: f64 = 0.3;
+/// etcd is probed every 15 s, and a probe may take 6 s.
+const MEMBER_GOAL: Duration = Duration::from_secs(21);
+/// The manual promises that an edited file is noticed within a minute.
+const AGENT_GOAL: Duration = Duration::from_secs(60);
+/// All of these are true before anything is measured, or the operator would skip part of its work.
+const CONDITIONS: [&str; 7] = [
+    "Ready",
+    "AgentsConnected",
+    "UpToDate",
+    "EndpointReachable",
+    "ControllersRunning",
+    "WritesAccepted",
+    "PodsWorking",
+];
+/// Default length of each of the two measurements. Together they include the operator's longest period, of ten minutes.
+pub const ROUND: Duration = Duration::from_secs(330);
+
+/// Creates `count` control planes of three machines, and replaces the operator. Measures that for `watched` from the moment it
+/// leads, and then for as long again.
+pub fn measure(stage: &Stage, count: usize, watched: Duration, report: &mut Report) -> Result<()> {
+    with_ready_fleet(stage, count, async |operator, members, machines| {
+        drop(operator);
+        let operator = Operator::start(stage)?;
+        let visits = [&members.visits, &*machines.visits];
+        visits.into_iter().for_each(Visits::restart);
+        for phase in ["after the operator's start", "settled"] {
+            say(&format!(
+                "{count} control planes, {phase}: watched for {watched:?}"
+            ));
+            let (before, seed_before) = (operator.usage()?, seed_cpu(stage)?);
+            tokio::time::sleep(watched).await;
+            let what = format!("{count} control planes, {phase}");
+            report_gaps(&what, visits, report);
+            report_cost(&what, count, watched, [before, operator.usage()?], report);
+            let cores = (seed_cpu(stage)? - seed_before).div_duration_f64(watched);
+            report.figure(
+                format!("{what}: CPU of the seed"),
+                format!("{cores:.2} cores"),
+            );
+        }
+        Ok(())
+    })
+}
+
+fn seed_cpu(stage: &Stage) -> Result<Duration> {
+    Ok(seed::cpu(stage)?.values().sum())
+}
+
+/// Does `work` once `count` control planes of three machines are ready and up to date.
+pub fn with_ready_fleet(
+    stage: &Stage,
+    count: usize,
+    work: impl AsyncFnOnce(Operator, &Members, &Machines) -> Result<()> + Send,
+) -> Result<()> {
+    seed::add_listening_addresses(stage)?;
+    let operator = Operator::start(stage)?;
+    seed::with_client(stage, |client| async move {
+        let names: Vec<String> = (0..count)
+            .map(|number| format!("agents-{number}"))
+            .collect();
+        let all = names.iter().enumerate().map(|(number, name)| {
+            let mut object = objects::without_machines(name, number);
+            object["spec"]["agent"] = agent::enabled();
+            object["spec"]["endpoint"]["host"] = object["spec"]["machines"][0]["address"].clone();
+            object
+        });
+        publish::apply_all(&client, all).await?;
+        seed::wait_for_all::<ControlPlane>(&client, count, &["MachineConfigsPublished"]).await?;
+        let members = Arc::new(etcd_scale::members(&client, &names).await?);
+        let machines = Arc::new(machines(&client, &names).await?);
+        let (etcd, others) = (Arc::clone(&members).serve(), Arc::clone(&machines).serve());
+        let serve = async move { futures::try_join!(etcd, others).map(drop) };
+        while_serving(serve, async {
+            seed::wait_for_all::<ControlPlane>(&client, count, &CONDITIONS).await?;
+            work(operator, &members, &machines).await
+        })
+        .await
+    })
+}
+
+fn report_gaps(what: &str, [members, agents]: [&Visits; 2], report: &mut Report) {
+    for (whom, visits, goal) in [
+        ("an etcd member", members, MEMBER_GOAL),
+        ("an agent", agents, AGENT_GOAL),
+    ] {
+        let gap = visits.take_longest_gap();
+        report.goal(
+            format!("{what}: longest time without a request to {whom}"),
+            format!("≤ {}", seconds(goal)),
+            seconds(gap),
+            gap <= goal,
+        );
+    }
+}
+
+fn report_cost(
+    what: &str,
+    count: usize,
+    watched: Duration,
+    [before, after]: [Usage; 2],
+    report: &mut Report,
+) {
+    let each = 1000.0 * (after.cpu - before.cpu).div_duration_f64(watched) / number(count);
+    report.goal(
+        format!("{what}: operator CPU for each"),
+        format!("≤ {CPU_GOAL} mCPU"),
+        format!("{each:.3} mCPU"),
+        each <= CPU_GOAL,
+    );
+    let (resident, goal) = (mebibytes(after.resident_kib), MEMORY_GOAL * number(count));
+    report.goal(
+        format!("{what}: resident memory"),
+        format!("≤ {goal:.0} MiB"),
+        format!(
+            "{resident:.1} MiB ({:.1} MiB at the peak)",
+            mebibytes(after.peak_kib)
+        ),
+        resident <= goal,
+    );
+    let requests = (after.total() - before.total()) as f64 / watched.as_secs_f64();
+    report.figure(
+        format!("{what}: requests to the seed"),
+        format!("{requests:.0} a second"),
+    );
+}
+
+/// Fakes of all machines, with the files that real ones would boot with.
+async fn machines(client: &Client, names: &[String]) -> Result<Machines> {
+    let progress = Progress::start(&format!("create {} fake machines", 3 * names.len()));
+    let secrets: Api<Secret> = Api::namespaced(client.clone(), NAMESPACE);
+    let mut machines = Machines::default();
+    for (number, control_plane) in names.iter().enumerate() {
+        let mut booted: Vec<Booted> = Vec::new();
+        for (name, address) in objects::machines(number) {
+            let secret = secrets.get(&format!("{control_plane}-{name}")).await?;
+            let value = secret.data.as_ref().and_then(|data| data.get("value"));
+            let value = value.with_context(|| format!("{control_plane}-{name} has no value"))?;
+            let address: Ipv4Addr = address.parse()?;
+            booted.push((name, address, user_data::parse(&value.0)));
+        }
+        machines.add(&booted)?;
+    }
+    progress.done();
+    Ok(machines)
+}
