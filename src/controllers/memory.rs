@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use kube::ResourceExt;
 use kube::runtime::watcher::Event;
+use sha2::{Digest as _, Sha256};
 
 /// The memories of all objects of a kind, by UID.
 pub struct Memories<M>(Mutex<HashMap<String, Arc<M>>>);
@@ -88,6 +89,20 @@ impl<T> Expiring<T> {
         let kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let (value, since) = kept.as_ref()?;
         (now.saturating_sub(*since) < period).then(|| Arc::clone(value))
+    }
+
+    /// The result of costly work, unless that is due again. It is due once per `cycle`, at a time that depends on the `object`:
+    /// objects that a new operator sees together would otherwise fall due together ever after, and probes would queue behind them.
+    pub fn unless_due(
+        &self,
+        now: Duration,
+        cycle: Duration,
+        object: &impl ResourceExt,
+    ) -> Option<Arc<T>> {
+        let hash = Sha256::digest(object.uid().unwrap_or_default());
+        let offset = cycle * u32::from(u16::from_be_bytes([hash[0], hash[1]])) / (1 << u16::BITS);
+        let since_due = (now + offset).as_nanos() % cycle.as_nanos().max(1);
+        self.get(now, Duration::from_nanos_u128(since_due + 1))
     }
 
     /// How old the value is; zero without one.
@@ -180,6 +195,31 @@ mod tests {
         for (second, expected) in [(1000, 0), (1030, 30), (1420, 420), (2000, 0), (2010, 10)] {
             assert_eq!(watched.note(at(second)), at(expected), "{second}");
         }
+    }
+
+    #[test]
+    fn values_of_the_same_age_expire_evenly_and_once_per_cycle() {
+        let (cycle, at) = (Duration::from_secs(600), Duration::from_secs);
+        let mut per_minute = [0; 20];
+        for number in 0..1000 {
+            let mut object = ConfigMap::default();
+            object.metadata.uid = Some(format!("uid-{number}"));
+            let value = Expiring::default();
+            value.put(Arc::new(()), at(0));
+            for (minute, count) in (1..).zip(&mut per_minute) {
+                let now = at(60 * minute);
+                if value.unless_due(now, cycle, &object).is_none() {
+                    value.put(Arc::new(()), now);
+                    *count += 1;
+                }
+                assert!(value.age(now) < cycle);
+            }
+        }
+        assert_eq!(per_minute.iter().sum::<i32>(), 2000);
+        assert!(
+            per_minute.iter().all(|count| *count < 130),
+            "{per_minute:?}"
+        );
     }
 
     #[test]

@@ -46,7 +46,7 @@ pub async fn take_back(
     let now = context.clock.monotonic();
     let (namespace, name) = (object.namespace().unwrap_or_default(), object.name_any());
     let gone = context.known_pools.count(&namespace);
-    let swept = context.memory.swept.get(now, PERIOD);
+    let swept = context.memory.swept.unless_due(now, PERIOD, object);
     if swept.is_some_and(|swept| *swept == gone) {
         return Ok(Left::default());
     }

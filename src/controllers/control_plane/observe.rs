@@ -90,7 +90,7 @@ pub async fn unchanged(
     context: &memory::Context<'_>,
 ) -> Result<Option<(Observed, Arc<Unchanged<InOrder>>)>, Error> {
     let (kept, now) = (&context.memory.in_order, context.clock.monotonic());
-    let known = kept.get(now, unchanged::PERIOD);
+    let known = kept.unless_due(now, unchanged::PERIOD, &**object);
     let known = known.filter(|known| kept.get(now, known.found.period).is_some());
     let is_valid = |known: &Arc<Unchanged<InOrder>>| {
         let agents = known.found.agents.as_ref();

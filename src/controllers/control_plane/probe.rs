@@ -206,7 +206,7 @@ async fn bring_in_place(
     let (inputs, now) = ((control_plane.version, signing), context.clock.monotonic());
     let rendered = found.rendered.get(now, Duration::MAX);
     let mut objects_in_place = rendered.is_some_and(|rendered| {
-        rendered.inputs == inputs && were_in_place(&rendered.hash, OBJECTS_PERIOD, context)
+        rendered.inputs == inputs && were_just_in_place(object, &rendered.hash, context)
     });
     if !objects_in_place {
         let signing = inputs.1.clone();
@@ -270,12 +270,13 @@ async fn bring_objects(
     live: &mut Live,
 ) -> bool {
     let now = context.clock.monotonic();
-    if were_in_place(hash, OBJECTS_PERIOD, context) {
+    if were_just_in_place(object, hash, context) {
         return true;
     }
     let applied = workload::apply_in_turn(client, objects, context.clock.now()).await;
     live.awaits_kube_proxy = applied.awaits_kube_proxy;
-    let were_ever = were_in_place(hash, Duration::MAX, context);
+    let last_seen = context.memory.objects.get(now, Duration::MAX);
+    let were_ever = last_seen.is_some_and(|seen| seen.as_str() == hash);
     if were_ever && !applied.objects.is_empty() {
         let event = restored_objects(&applied.objects);
         context.events.publish(object, &event).await;
@@ -288,10 +289,13 @@ async fn bring_objects(
     are_in_place
 }
 
-/// Whether the objects with this hash were in place within the last `period`.
-fn were_in_place(hash: &str, period: Duration, context: &Context<'_>) -> bool {
+/// Whether the objects with this hash were in place, and need no check yet.
+fn were_just_in_place(object: &ControlPlaneObject, hash: &str, context: &Context<'_>) -> bool {
     let now = context.clock.monotonic();
-    let seen = context.memory.objects.get(now, period);
+    let seen = context
+        .memory
+        .objects
+        .unless_due(now, OBJECTS_PERIOD, object);
     seen.is_some_and(|seen| seen.as_str() == hash)
 }
 

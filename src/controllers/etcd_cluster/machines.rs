@@ -229,7 +229,7 @@ async fn unchanged(
     context: &Context<'_>,
 ) -> Result<Option<Arc<Unchanged<InOrder>>>, Error> {
     let (kept, now) = (&context.memory.machines, context.clock.monotonic());
-    let Some(known) = kept.get(now, unchanged::PERIOD) else {
+    let Some(known) = kept.unless_due(now, unchanged::PERIOD, object) else {
         return Ok(None);
     };
     let found = &known.found;

@@ -93,7 +93,7 @@ async fn attempt<K: Stored>(
         let lasts = last.outcome.is_ok() && secrets.is_some();
         last.inputs == inputs && (lasts || memory.kept.age(now) < SHORT_PERIOD)
     };
-    if let Some(last) = memory.kept.get(now, PERIOD).filter(holds) {
+    if let Some(last) = memory.kept.unless_due(now, PERIOD, object).filter(holds) {
         return Ok(Some(last));
     }
     let outcome = match Box::pin(write(object, ledger, context)).await {
