@@ -66,6 +66,8 @@ const IDLE_PERIOD: Duration = Duration::from_secs(600);
 const AT_ONCE: Duration = Duration::from_millis(10);
 /// Requeue time while the cluster waits for a person or the garbage collector.
 const HELD_PERIOD: Duration = Duration::from_secs(10);
+/// Connections to members are closed before a pause of this length.
+const LONG_PAUSE: Duration = Duration::from_secs(10);
 
 /// Reconciles one EtcdCluster. Returns when to do so again.
 pub async fn reconcile(
@@ -178,9 +180,14 @@ fn conclude(
         .chores
         .start(stored, &observed.views, context.etcd(), context);
     let stable_for = memory.status.stable_for(changed, context.clock.monotonic());
-    chores
+    let pause = chores
         .min(plan.pause(stable_for))
-        .min(pause(stored, stable_for))
+        .min(pause(stored, stable_for));
+    // Three idle connections take more memory than all else of a control plane.
+    if let Some(etcd) = context.etcd().filter(|_| pause >= LONG_PAUSE) {
+        etcd.close_connections();
+    }
+    pause
 }
 
 /// Writes the status and the ledger ConfigMap. Returns the stored object, and whether its status has changed. A founding is

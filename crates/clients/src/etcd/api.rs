@@ -54,6 +54,10 @@ pub trait EtcdApi: Send + Sync {
     /// only those that it also hears from, which takes up to three seconds if one is silent.
     fn active_peers<'a>(&'a self, member: &'a MemberEndpoint) -> Asked<'a, BTreeSet<MemberId>>;
 
+    /// Closes each connection once its calls have ended. The next call opens another.
+    #[doc(hidden)]
+    fn close_connections(&self) {}
+
     /// Adds a learner with this peer URL.
     fn add_learner<'a>(&'a self, through: &'a MemberEndpoint, peer_url: &'a str) -> Asked<'a, ()>;
 

@@ -1,4 +1,4 @@
-//! The real client: one connection per member, kept until the credentials change.
+//! The real client: one connection per member, kept until it fails or its owner closes it.
 
 mod maintenance;
 
@@ -46,8 +46,8 @@ const SNAPSHOT_TIMEOUT: Duration = Bound::SnapshotMilliseconds.time();
 pub struct EtcdClients {
     credentials: EtcdCredentials,
     may_change: Fence,
-    /// Not their clients, which take kilobytes each and are as cheap to make as to clone.
-    channels: Mutex<HashMap<MemberEndpoint, Channel>>,
+    /// Not their clients, which take kilobytes each and are as cheap to make as to clone. `None`: closed while it worked.
+    channels: Mutex<HashMap<MemberEndpoint, Option<Channel>>>,
     /// Members that did not respond to the last connection attempt.
     silent: Mutex<HashSet<MemberEndpoint>>,
     /// What probes have found, in bytes.
@@ -90,11 +90,13 @@ impl EtcdClients {
 
     async fn client(&self, member: &MemberEndpoint) -> Result<Client, EtcdError> {
         let existing = self.lock().get(member).cloned();
-        if let Some(channel) = existing {
-            return client_on(channel, member).await;
-        }
-        let channel = self.connect(member, CALL_TIMEOUT).await?;
-        self.lock().insert(member.clone(), channel.clone());
+        let channel = match existing {
+            Some(Some(channel)) => return client_on(channel, member).await,
+            // etcd logs a warning for each connection that only tries its port.
+            Some(None) => self.open(member, CALL_TIMEOUT)?,
+            None => self.connect(member, CALL_TIMEOUT).await?,
+        };
+        self.lock().insert(member.clone(), Some(channel.clone()));
         client_on(channel, member).await
     }
 
@@ -105,6 +107,10 @@ impl EtcdClients {
         deadline: Duration,
     ) -> Result<Channel, EtcdError> {
         self.check_reachable(member).await?;
+        self.open(member, deadline)
+    }
+
+    fn open(&self, member: &MemberEndpoint, deadline: Duration) -> Result<Channel, EtcdError> {
         channel::open(&self.route(member).client_url, &self.credentials, deadline)
             .map_err(|error| EtcdError::call(&member.client_url, &error.into()))
     }
@@ -126,7 +132,7 @@ impl EtcdClients {
         answer
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, HashMap<MemberEndpoint, Channel>> {
+    fn lock(&self) -> std::sync::MutexGuard<'_, HashMap<MemberEndpoint, Option<Channel>>> {
         self.channels.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -356,6 +362,10 @@ impl EtcdClients {
 impl EtcdApi for EtcdClients {
     fn probe<'a>(&'a self, member: &'a MemberEndpoint) -> Asked<'a, Answer> {
         Box::pin(self.within(member, PROBE_TIMEOUT, self.ask(member)))
+    }
+
+    fn close_connections(&self) {
+        self.lock().values_mut().for_each(|channel| *channel = None);
     }
 
     fn probed_quota(&self, member: &MemberEndpoint) -> Option<u64> {

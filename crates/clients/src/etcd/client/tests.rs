@@ -46,7 +46,7 @@ pub async fn of_a_silent_member(has_snapshot: bool) {
     let endpoint = tonic::transport::Endpoint::from_shared(member.client_url.clone());
     let channel = Channel::Tonic(endpoint.unwrap().connect_lazy());
     let clients = EtcdClients::new(no_credentials(), Arc::new(|| true));
-    clients.lock().insert(member.clone(), channel);
+    clients.lock().insert(member.clone(), Some(channel));
     let asked = match has_snapshot {
         true => clients.verified_snapshot(&member).await.map(drop),
         false => clients.promote(&member, MemberId(1)).await,
@@ -134,10 +134,38 @@ async fn keys_are_deleted_for_as_long_as_the_lease_is_held() {
     };
     clients
         .lock()
-        .insert(member.clone(), endless_keys(&deletions));
+        .insert(member.clone(), Some(endless_keys(&deletions)));
     let call = AccessCall::DeleteKeys(Keyspace::without_prefix());
     clients.change_access(&member, &call).await.unwrap();
     assert_eq!(deletions.load(Ordering::SeqCst), 3);
+}
+
+#[tokio::test]
+async fn a_closed_connection_is_freed_and_its_port_is_not_tried_again() {
+    let (deletions, clients) = (
+        Arc::default(),
+        EtcdClients::new(no_credentials(), Arc::new(|| true)),
+    );
+    let member = MemberEndpoint {
+        client_url: "https://127.0.0.1:1".to_owned(),
+    };
+    let unknown = clients.probe(&member).await;
+    assert!(
+        matches!(unknown, Err(EtcdError::Unreachable { .. })),
+        "{unknown:?}"
+    );
+    clients
+        .lock()
+        .insert(member.clone(), Some(endless_keys(&deletions)));
+    clients.close_connections();
+    assert_eq!(Arc::strong_count(&deletions), 1);
+    let closed = clients.probe(&member).await;
+    assert!(matches!(closed, Err(EtcdError::Call { .. })), "{closed:?}");
+    let failed = clients.probe(&member).await;
+    assert!(
+        matches!(failed, Err(EtcdError::Unreachable { .. })),
+        "{failed:?}"
+    );
 }
 
 /// Time is virtual: it jumps to the next deadline when nothing else can run.
