@@ -189,6 +189,8 @@ pub fn serve(world: &mut World, name: &str, request: &http::Request<Bytes>) -> R
                 .unwrap();
             agent.backups.serve(method, path, request.body())
         }
+        // A real agent would wait for the end, which a simulated answer cannot.
+        ("GET", "/v1/changes/end") => respond(409, ""),
         ("POST", "/v1/changes") => {
             let change = Change::from_json(request.body()).unwrap();
             let last = agent.restart.as_ref().map(|last| &last.name);

@@ -42,6 +42,7 @@ cfg_select! {
     target_os = "linux" => {
         mod api_server;
         mod backups;
+        mod change_end;
         mod changes;
         mod checkpoints;
         mod crash_loop;

@@ -34,7 +34,7 @@ use crate::machine::restore::ROUTE as RESTORE;
 use crate::machine::{AGENT_FOLDER, AGENT_STATE_FOLDER, Change, MIN_FREE_SPACE, MachinePod, MachineReport};
 use crate::report::TooManyFiles;
 use crate::{
-    changes, disk, gates, host, listen, member, node, pause, reach, reboot, rejoin, report,
+    change_end, changes, disk, gates, host, listen, member, node, pause, reach, reboot, rejoin, report,
     restart, restore, runtime, tls, update,
 };
 
@@ -253,6 +253,7 @@ pub fn routes(agent: Arc<Agent>) -> Router {
     Router::new()
         .route("/v1/report", get(get_report))
         .route("/v1/changes", post(post_change))
+        .route("/v1/changes/end", get(change_end::get))
         .route("/v1/confirmations", post(post_confirmation))
         .route("/v1/rejoin", post(post_rejoin))
         .route(MEMBER, get(get_member))

@@ -254,17 +254,7 @@ fn start(published: &Published<'_>, live: &Live) -> Option<AbortOnDropHandle<Rou
         .machines
         .iter()
         .filter(|machine| endpoint.node_local.is_none() && live.is_ready(&machine.name));
-    let agents = witnesses.filter_map(|machine| {
-        let at = HostPort {
-            host: machine.address.to_string(),
-            port: control_plane.agent.as_ref()?.port,
-        };
-        published
-            .found
-            .agents
-            .as_ref()?
-            .client_at(at, &control_plane.namespace, context)
-    });
+    let agents = witnesses.filter_map(|machine| published.agent_of(machine));
     let endpoint = check_endpoint(at, from_seed, agents.collect(), reached_before(published));
     let components = [
         (

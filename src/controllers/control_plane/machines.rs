@@ -4,14 +4,17 @@
 //! what an upgrade would leave behind.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use kube::Client;
+use seedbed_clients::agent::AgentClient;
 use seedbed_core::crd::ControlPlane;
 use seedbed_core::domain::NodeName;
 use seedbed_core::machine::{LackingFile, MachineSpec};
 use seedbed_core::resolve::control_plane::Resolved;
 use seedbed_core::resolve::fields::user_files;
+use tokio::time::timeout;
 
 use super::live::Live;
 use super::memory::Context;
@@ -28,6 +31,9 @@ use super::{act, etcd, images, missing_nodes, next_release, probe};
 use crate::error::{Error, Stop};
 use crate::fair_limit::Permit;
 use crate::machines::Source;
+
+/// The pause after an agent has ended a change. A hostile one may say so at each reconcile.
+const AFTER_CHANGE: Duration = Duration::from_millis(200);
 
 /// Probes the machines, except right after the first publication of their configs: none can have booted yet, and the status
 /// should report the configs without delay.
@@ -145,6 +151,31 @@ pub async fn roll_out(
         upgrade: policy.facts.upgrade,
         closed: policy.facts.closed,
     })))
+}
+
+/// The agent that is making the change of a rollout.
+pub fn busy_agent(published: &Published<'_>, live: &Live) -> Option<AgentClient> {
+    let control_plane = &published.resolved.control_plane;
+    let machine = control_plane.machines.iter().find(|machine| {
+        let account = live.answers.agents.get(&machine.name);
+        let restart = account.and_then(|account| account.as_ref().ok()?.last_restart.as_ref());
+        restart.is_some_and(|restart| restart.step.is_some())
+    })?;
+    restarts(published.object).then(|| published.agent_of(machine))?
+}
+
+/// Spends the start of a `pause` waiting for the end of that agent's change. Returns what is left of the pause.
+pub async fn await_change(
+    agent: Option<AgentClient>,
+    pause: Duration,
+    context: &Context<'_>,
+) -> Duration {
+    let Some(agent) = agent else { return pause };
+    let began = context.clock.monotonic();
+    if timeout(pause, agent.change_ends_soon()).await == Ok(true) {
+        return pause.min(AFTER_CHANGE);
+    }
+    pause.saturating_sub(context.clock.monotonic().saturating_sub(began))
 }
 
 /// A control plane, and what its machines have answered.

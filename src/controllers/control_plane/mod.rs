@@ -214,6 +214,7 @@ async fn look_after(
     let age = found.agents.as_ref().map(|_| memory.age_of_reports(now));
     let longest = requeue::longest(age.unwrap_or_default())
         .min(live.checked.requeue.unwrap_or(Duration::MAX));
+    let busy_agent = machines::busy_agent(&published, &live);
     let probed = Probed {
         live,
         held: found.held.clone(),
@@ -221,7 +222,8 @@ async fn look_after(
     };
     let progress = Progress::Probed(observed, resolved, Box::new(probed));
     let pause = update_status(object, &progress, refused, context).await?;
-    Ok(pause.min(longest))
+    let rest = machines::await_change(busy_agent, pause.min(longest), context);
+    Ok(permit.while_waiting(Box::pin(rest)).await)
 }
 
 /// Writes the status. If a spec is `refused`, `object` has the last published one.

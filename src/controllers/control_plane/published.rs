@@ -3,8 +3,9 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use seedbed_clients::agent::AgentClient;
 use seedbed_core::crd::{ControlPlane, EtcdCluster};
-use seedbed_core::domain::Component;
+use seedbed_core::domain::{Component, HostPort, Machine};
 use seedbed_core::resolve::control_plane::Resolved;
 use seedbed_core::rollout::TlsServer;
 use seedbed_core::rollout::group::MachineGroup;
@@ -39,6 +40,16 @@ impl Published<'_> {
         let mut group = group(self.object, self.resolved, self.etcd, live, configs);
         group.hosts.keys = Some(self.found.keys.steps());
         group
+    }
+
+    /// A client for the agent of a server. `None`: it has none.
+    pub fn agent_of(&self, machine: &Machine) -> Option<AgentClient> {
+        let control_plane = &self.resolved.control_plane;
+        let at = HostPort {
+            host: machine.address.to_string(),
+            port: control_plane.agent.as_ref()?.port,
+        };
+        (self.found.agents.as_ref()?).client_at(at, &control_plane.namespace, self.context)
     }
 
     pub fn servers(&self) -> Servers<'_> {

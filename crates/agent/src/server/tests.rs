@@ -26,6 +26,7 @@ use tower::ServiceExt;
 
 use super::*;
 use crate::domain::{InitialCluster, NodeName};
+use crate::machine::RestartStep;
 use crate::program;
 use crate::pki::inventory::{OperatorIdentity, operator_client};
 use crate::pki::issue::{issue_control_plane, issue_leaf};
@@ -66,6 +67,31 @@ async fn is_read(bytes: usize) -> bool {
         .await
         .unwrap();
     answer.status() != StatusCode::PAYLOAD_TOO_LARGE
+}
+
+#[tokio::test]
+async fn the_operator_hears_of_the_end_of_a_change_while_it_waits() {
+    let folder = folder();
+    let settings = settings(&folder, (Ipv4Addr::LOCALHOST, 0).into());
+    let write_journal = |steps: &[RestartStep]| {
+        let restart = json!({"name": "plan", "files": [], "steps": steps, "failed": null});
+        let journal = json!({"files": [], "change": [], "restart": restart});
+        fs::create_dir_all(&settings.state).unwrap();
+        let _lock = disk::lock(&settings.state).unwrap();
+        fs::write(settings.state.join("journal.json"), journal.to_string()).unwrap();
+    };
+    let ask = async || {
+        let request = Request::get("/v1/changes/end").body(Body::empty());
+        let answer = routes(Agent::new(&settings)).oneshot(request.unwrap());
+        answer.await.unwrap().status()
+    };
+    write_journal(&[RestartStep::Restart(MachinePod::ApiServer)]);
+    assert_eq!(ask().await, StatusCode::CONFLICT);
+    let end = async {
+        sleep(Duration::from_millis(100)).await;
+        write_journal(&[]);
+    };
+    assert_eq!(tokio::join!(ask(), end).0, StatusCode::NO_CONTENT);
 }
 
 /// Whether a machine accepts a kubelet of this size.

@@ -171,6 +171,11 @@ impl AgentClient {
         Err("its agent has not finished the change".to_owned())
     }
 
+    /// Whether the machine's change ends within two seconds. An agent before 0.4 refuses the question at once.
+    pub async fn change_ends_soon(&self) -> bool {
+        self.get("/v1/changes/end").await.is_ok()
+    }
+
     /// Why the machine's etcd member does not start.
     pub async fn member(&self) -> Result<MemberReport, AgentError> {
         serde_json::from_str(&self.get(member::ROUTE).await?).map_err(AgentError::unreadable)
