@@ -16,10 +16,12 @@ use crate::machine::{MachinePod, RestartStep};
 
 const PODS: &str = "/var/lib/kubelet/pods";
 const PAUSE: Duration = Duration::from_millis(100);
+/// The kubelet may remove a pod's folder about half a second before it frees the pod's name.
+const RELEASE: Duration = Duration::from_secs(1);
 
 /// A pod whose manifest was taken away.
 pub(super) struct OldPod {
-    /// The kubelet removes it once the pod's name is free. The pod's port closes too early to tell.
+    /// The kubelet removes it once the pod has ended. The pod's port closes too early to tell.
     folder: PathBuf,
     grace: Duration,
 }
@@ -64,6 +66,9 @@ pub(super) fn end(settings: &Settings, on_host: bool) -> Result<Vec<OldPod>, Cha
 
 /// Gives up in the end, because the step itself says what has not happened.
 pub(super) async fn wait(pods: Vec<OldPod>) {
+    if pods.is_empty() {
+        return;
+    }
     for pod in pods {
         let gone = async {
             while pod.folder.exists() {
@@ -72,6 +77,7 @@ pub(super) async fn wait(pods: Vec<OldPod>) {
         };
         let _ = timeout(gates::NOTICE + pod.grace, gone).await;
     }
+    sleep(RELEASE).await;
 }
 
 /// `None`: the pod does not run, or the kubelet has another root.
