@@ -48,8 +48,8 @@ impl MachineMemory {
 }
 
 impl<K: Resource<DynamicType = ()> + Sync> Driver<'_, K> {
-    /// Compares what agents report with the `desired` files. Asks those of machines that are `changing` each time, and all others
-    /// once per [`ANSWER_PERIOD`]. Does not know yet what machines serve.
+    /// Compares what agents report with the `desired` files. Asks those of machines that are `changing`, or Ready without an answer,
+    /// each time, and all others once per [`ANSWER_PERIOD`]. Does not know yet what machines serve.
     pub async fn ask_agents(
         &self,
         group: &MachineGroup<'_>,
@@ -81,7 +81,10 @@ impl<K: Resource<DynamicType = ()> + Sync> Driver<'_, K> {
             answers
                 .agents
                 .extend(last.map(|last| (name.clone(), last.clone())));
-            if is_recent && !is_changing {
+            // Its agent is probably about to start.
+            let is_awaited =
+                !last.is_some_and(Result::is_ok) && machine.node.is_some_and(|node| node.is_ready);
+            if is_recent && !is_changing && !is_awaited {
                 asks_all = false;
                 continue;
             }
