@@ -104,8 +104,9 @@ spec:
             failureThreshold: 6
           readinessProbe:
             httpGet: {path: /readyz, port: health}
-            periodSeconds: 5
+            periodSeconds: 1
             timeoutSeconds: 5
+            failureThreshold: 15
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
           securityContext:

@@ -205,6 +205,9 @@ pub(crate) struct Delivery<'a> {
     again: bool,
 }
 
+/// What machines have just said in another check, by name.
+pub(crate) type Answers = BTreeMap<String, (Session, Facts)>;
+
 impl<'a> Delivery<'a> {
     /// Checks all machines, and changes none.
     pub(crate) async fn check(
@@ -212,11 +215,25 @@ impl<'a> Delivery<'a> {
         targets: &'a [Target],
         options: &Options,
     ) -> Result<Self, DeliverError> {
-        let hosts = targets.iter().map(|target| &target.host);
-        let asked = hosts.zip(targets.iter().map(|target| &target.needs));
-        let answers = ask(ssh, asked).await?;
-        let machines = targets.iter().zip(answers);
-        let machines: Vec<_> = machines.map(|(of, (at, facts))| (of, at, facts)).collect();
+        Self::check_with(Answers::new(), ssh, targets, options).await
+    }
+
+    /// The same, but asks only the machines whose answers are not `known`.
+    pub(crate) async fn check_with(
+        mut known: Answers,
+        ssh: &Ssh,
+        targets: &'a [Target],
+        options: &Options,
+    ) -> Result<Self, DeliverError> {
+        let unknown = targets
+            .iter()
+            .filter(|target| !known.contains_key(&target.host.name));
+        let asked = ask(ssh, unknown.map(|target| (&target.host, &target.needs)));
+        let mut answers = asked.await?.into_iter();
+        let machines = Vec::from_iter(targets.iter().filter_map(|target| {
+            let (session, facts) = known.remove(&target.host.name).or_else(|| answers.next())?;
+            Some((target, session, facts))
+        }));
         let lacks_image = (machines.iter()).any(|(of, _, facts)| of.lacking_image(facts).is_some());
         let program = lacks_image.then(|| Program::read(options.binary.as_deref()).map(Rc::new));
         let delivery = Self {
@@ -226,6 +243,14 @@ impl<'a> Delivery<'a> {
         };
         report(&ssh.context, &delivery.findings(ssh).await, &options.ignore)?;
         Ok(delivery)
+    }
+
+    /// Gives up these `hosts` for another check.
+    pub(crate) fn take_answers(&mut self, hosts: &[Host]) -> Answers {
+        let taken = (self.machines).extract_if(.., |(target, ..)| hosts.contains(&target.host));
+        let answers =
+            taken.map(|(target, session, facts)| (target.host.name.clone(), (session, facts)));
+        answers.collect()
     }
 
     async fn findings(&self, ssh: &Ssh) -> Vec<Finding> {

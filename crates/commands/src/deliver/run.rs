@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use futures::future::try_join;
 use seedbed_core::domain::{sha256_hex, untrusted};
 use tokio::time::sleep;
 
@@ -59,10 +60,13 @@ pub(super) async fn run(
 ) -> Result<(), String> {
     let (hash, mut last) = (sha256_hex(script), VecDeque::new());
     let progress = session.context.progress(name);
-    let all = async {
-        if let Some(program) = program {
-            send(session, &progress, program).await?;
+    let upload = async {
+        match program {
+            Some(program) => send(session, &progress, program).await,
+            None => Ok(()),
         }
+    };
+    let all = async {
         patiently(&progress, async || {
             session
                 .run(UPLOAD, &[SCRIPTS, &hash], script.as_bytes())
@@ -113,8 +117,9 @@ pub(super) async fn run(
         };
         patiently(&progress, follow).await
     };
-    let done = all.await;
-    done.map_err(|error| {
+    // The binary is needed last, so the script does not wait for it.
+    let done = try_join(all, upload).await;
+    done.map(drop).map_err(|error| {
         let lines: String = last.iter().flat_map(|line| ["\n    ", line]).collect();
         format!("{name}: {error}{lines}")
     })

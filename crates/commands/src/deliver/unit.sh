@@ -46,8 +46,20 @@ import_delivery_image() {
     pack ssh && import_layers "${1%:*}-delivery:${1##*:}" files.tar ssh.tar
 }
 
+# The binary is sent beside the script. A lost connection has two minutes to come back.
+await_binary() {
+    idle=0 before=
+    until [ -e "$1" ]; do
+        size=$(du -sb "${1%/*}" 2>&1) || true
+        if [ "$size" = "$before" ]; then idle=$((idle + 1)); else idle=0 before=$size; fi
+        [ $idle -lt 600 ] || { echo "Seedbed's binary has not arrived" && return 1; }
+        sleep 0.2
+    done
+}
+
 # The files of the Dockerfile's image, with this machine's CAs, and its C library unless the binary is static.
 import_image() {
+    await_binary "$1"
     echo "seedbed: importing $2"
     files=$root/files
     copy_program "$1" "$files" /usr/local/bin/seedbed

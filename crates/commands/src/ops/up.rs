@@ -47,7 +47,7 @@ use super::state::KEYS;
 use super::steps::{self, Step};
 use super::{Result, told};
 use super::{completion, full_etcd, rotate, warnings};
-use crate::deliver::{self, Delivery, Host, Options, Program, Target};
+use crate::deliver::{self, Answers, Delivery, Host, Options, Program, Target};
 
 pub(crate) struct Request<'a> {
     pub recipients: &'a [Recipient],
@@ -123,7 +123,11 @@ impl Up<'_> {
             again: true,
             ..request.options.clone()
         };
-        let checked = Delivery::check(&site.ssh, &preflight.targets, &options).await?;
+        let mut checked = Delivery::check(&site.ssh, &preflight.targets, &options).await?;
+        let answers = match (&admin, request.run) {
+            (None, Run::Real) => checked.take_answers(site.servers()),
+            _ => Answers::new(),
+        };
         let preview = async {
             checked.describe();
             site.context.say(
@@ -134,7 +138,11 @@ impl Up<'_> {
         };
         let workers = checked.prepare(&preflight.installations);
         self.run(vec![
-            Step::new("found the cluster", self.set_up(admin.as_ref(), workers)).preview(preview),
+            Step::new(
+                "found the cluster",
+                self.set_up(admin.as_ref(), answers, workers),
+            )
+            .preview(preview),
         ])
         .await
     }
@@ -147,6 +155,7 @@ impl Up<'_> {
     async fn set_up(
         &self,
         admin: Option<&Access>,
+        answers: Answers,
         workers: impl Future<Output = ()>,
     ) -> Result<()> {
         let Self {
@@ -165,7 +174,7 @@ impl Up<'_> {
         site.state
             .add_recipients(&site.context, request.recipients, &site.manifest)?;
         let control_plane = async {
-            let cluster = founding.deliver(&earlier, request.options).await?;
+            let cluster = founding.deliver(&earlier, answers, request.options).await?;
             let is_due = operator.installed(&cluster).await? == Installed::Outdated;
             self.run(vec![
                 Step::new("define the kinds", operator.prepare(&cluster, &site.state))

@@ -21,7 +21,7 @@ use seedbed_core::pki::secret_names::{self, PkiSecret};
 use serde_json::json;
 
 use super::attempt::{self, Attempt};
-use crate::deliver::{Delivery, Host, Options, Target};
+use crate::deliver::{Answers, Delivery, Host, Options, Target};
 use crate::ops::access::Access;
 use crate::ops::cluster::Cluster;
 use crate::ops::keys::Keys;
@@ -108,6 +108,7 @@ impl<'a> Founding<'a> {
     pub(super) async fn deliver(
         &self,
         earlier: &Attempt<'_>,
+        answers: Answers,
         options: &Options,
     ) -> Result<Cluster<'a>, Box<dyn Error>> {
         let Site {
@@ -134,7 +135,7 @@ impl<'a> Founding<'a> {
         let identity = attempt::identity(self.control_plane, &admin);
         let set_up = async {
             earlier.erase_unless(self.site, &hash).await?;
-            let delivery = Delivery::check(ssh, &targets, options).await?;
+            let delivery = Delivery::check_with(answers, ssh, &targets, options).await?;
             let founders: Vec<_> = targets
                 .iter()
                 .filter_map(|target| ssh.connected(&target.host.destination))
