@@ -52,9 +52,14 @@ struct Baseline {
 pub(super) async fn note_baseline(settings: &Settings, on_host: bool) {
     let journal = Journal::read(&settings.state, &[]);
     let restart = journal.restarting().filter(|restart| {
-        restart.is_on_host() == on_host && restart.failed.is_none() && restart.steps.contains(&RestartStep::Restart(MachinePod::ApiServer))
+        restart.is_on_host() == on_host
+            && restart.failed.is_none()
+            && restart
+                .steps
+                .contains(&RestartStep::Restart(MachinePod::ApiServer))
     });
-    let Some(restart) = restart.filter(|restart| baseline(settings, &restart.name).is_none()) else {
+    let Some(restart) = restart.filter(|restart| baseline(settings, &restart.name).is_none())
+    else {
         return;
     };
     let mut baseline = match ApiServer::of_machine(settings).await {
@@ -62,10 +67,16 @@ pub(super) async fn note_baseline(settings: &Settings, on_host: bool) {
         None => Baseline::default(),
     };
     if baseline.readable.is_empty() {
-        tracing::warn!("the API server does not answer as expected, so the change will not be judged by its effects");
+        tracing::warn!(
+            "the API server does not answer as expected, so the change will not be judged by its effects"
+        );
     }
     // A rotation revokes tokens on purpose.
-    if restart.files.iter().any(|file| file.old.path.ends_with("/sa.pub")) {
+    if restart
+        .files
+        .iter()
+        .any(|file| file.old.path.ends_with("/sa.pub"))
+    {
         baseline.accepted.clear();
     }
     baseline.change.clone_from(&restart.name);
@@ -80,7 +91,8 @@ pub(super) async fn note_baseline(settings: &Settings, on_host: bool) {
 }
 
 fn baseline(settings: &Settings, change: &str) -> Option<Baseline> {
-    let noted: Baseline = serde_json::from_slice(&fs::read(settings.state.join(NOTE)).ok()?).ok()?;
+    let noted: Baseline =
+        serde_json::from_slice(&fs::read(settings.state.join(NOTE)).ok()?).ok()?;
     (noted.change == change).then_some(noted)
 }
 
@@ -89,7 +101,10 @@ fn baseline(settings: &Settings, change: &str) -> Option<Baseline> {
 /// # Errors
 /// What it no longer does, for people.
 pub(super) async fn check(settings: &Settings, change: &str) -> Result<(), String> {
-    let (Some(before), Some(server)) = (baseline(settings, change), ApiServer::of_machine(settings).await) else {
+    let (Some(before), Some(server)) = (
+        baseline(settings, change),
+        ApiServer::of_machine(settings).await,
+    ) else {
         return Ok(());
     };
     let judged = server.judge(&before, &settings.machine).await;
@@ -104,8 +119,14 @@ impl ApiServer {
             return found;
         }
         let paths = BTreeSet::from_iter(tokens(pods));
-        let stored = join_all(STORED.map(|(kind, path)| async move { get(&self.client, path).await.is_ok().then(|| kind.to_owned()) }));
-        let (answers, stored, operator) = tokio::join!(self.try_tokens(&paths), stored, OperatorPod::find(self));
+        let stored = join_all(STORED.map(|(kind, path)| async move {
+            get(&self.client, path)
+                .await
+                .is_ok()
+                .then(|| kind.to_owned())
+        }));
+        let (answers, stored, operator) =
+            tokio::join!(self.try_tokens(&paths), stored, OperatorPod::find(self));
         for (answer, path) in answers.into_iter().zip(paths) {
             match answer {
                 Some(Ok(())) => drop(found.accepted.insert(path)),
@@ -130,13 +151,23 @@ impl ApiServer {
     }
 
     async fn accepts_tokens(&self, before: &Baseline) -> Result<(), String> {
-        let answers = self.try_tokens(&before.accepted).await.into_iter().flatten();
+        let answers = self
+            .try_tokens(&before.accepted)
+            .await
+            .into_iter()
+            .flatten();
         let failures = Vec::from_iter(answers.filter_map(Result::err));
         let Some(first) = failures.first() else {
             return Ok(());
         };
         // If it accepts tokens that it refused, the change takes back an earlier one that had the same effect.
-        if self.try_tokens(&before.refused).await.iter().flatten().any(Result::is_ok) {
+        if self
+            .try_tokens(&before.refused)
+            .await
+            .iter()
+            .flatten()
+            .any(Result::is_ok)
+        {
             return Ok(());
         }
         Err(format!(
@@ -153,7 +184,10 @@ impl ApiServer {
             }
             match get(&self.client, path).await {
                 Err(failure) if !failure.is_unauthenticated() => {
-                    return Err(format!("cannot read the stored {kind} ({})", failure.message));
+                    return Err(format!(
+                        "cannot read the stored {kind} ({})",
+                        failure.message
+                    ));
                 }
                 _ => {}
             }
@@ -185,12 +219,21 @@ impl ApiServer {
 /// The tokens that the kubelet keeps for the API, which admission has added to the pods.
 fn tokens(pods: &Path) -> impl Iterator<Item = PathBuf> {
     let entries = |folder: &Path| fs::read_dir(folder).into_iter().flatten().flatten();
-    let volumes = entries(pods).flat_map(move |pod| entries(&pod.path().join("volumes/kubernetes.io~projected")));
-    let ours = volumes.filter(|volume| volume.file_name().to_string_lossy().starts_with("kube-api-access-"));
-    ours.map(|volume| volume.path().join("token")).take(MOST_TOKENS)
+    let volumes = entries(pods)
+        .flat_map(move |pod| entries(&pod.path().join("volumes/kubernetes.io~projected")));
+    let ours = volumes.filter(|volume| {
+        volume
+            .file_name()
+            .to_string_lossy()
+            .starts_with("kube-api-access-")
+    });
+    ours.map(|volume| volume.path().join("token"))
+        .take(MOST_TOKENS)
 }
 
-async fn patiently<T, F: Future<Output = Result<T, String>>>(attempt: impl Fn() -> F) -> Result<T, String> {
+async fn patiently<T, F: Future<Output = Result<T, String>>>(
+    attempt: impl Fn() -> F,
+) -> Result<T, String> {
     for _ in 1..ATTEMPTS {
         match attempt().await {
             Err(_) => sleep(PAUSE).await,

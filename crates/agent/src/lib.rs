@@ -3,8 +3,8 @@
 //! The operator is its only client (`tls`). `report` reads the machine's files. `changes` replaces files that are reloaded, and
 //! `restart` those that static pods or the kubelet read at start. Both write through `disk` and record their progress in
 //! `journal`. `steps` takes a restart from step to step, `old_pods` makes way for new pods, and `gates` waits until each step has
-//! taken effect. `effects` then
-//! judges what the API server still does. `pause` has the steps for an API server whose etcd member is removed. No pod can restart its own kubelet, so another process of this
+//! taken effect. `effects` then judges what the API server still does, and `change_end` tells the operator. `pause` has the
+//! steps for an API server whose etcd member is removed. No pod can restart its own kubelet, so another process of this
 //! program does that on the host (`host`). Only that process runs commands, fetches a kubelet (`program`, `image`), ends
 //! static pods (`static_pods`) and notices a kubelet that does not start (`crash_loop`). `update` replaces the agent itself.
 //!

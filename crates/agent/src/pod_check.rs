@@ -30,7 +30,10 @@ const CONNECTIONS: usize = 32;
 pub async fn run(name: Option<&str>) -> io::Result<()> {
     let _echo = serve(listen(ECHO_PORT).await?);
     let variable = |name| std::env::var(name).unwrap_or_default();
-    let (host, port) = (variable("KUBERNETES_SERVICE_HOST"), variable("KUBERNETES_SERVICE_PORT"));
+    let (host, port) = (
+        variable("KUBERNETES_SERVICE_HOST"),
+        variable("KUBERNETES_SERVICE_PORT"),
+    );
     let service = host.parse().ok().zip(port.parse().ok());
     let service = service.map(|(host, port)| SocketAddr::new(host, port));
     let (mut previous, mut reported, mut ready) = (Failures::default(), None, None);
@@ -51,13 +54,25 @@ pub async fn run(name: Option<&str>) -> io::Result<()> {
         } else if ready.is_none() {
             ready = Some(serve(listen(READY_PORT).await?));
         }
-        sleep(if found == Failures::default() { PERIOD } else { RETRY }).await;
+        sleep(if found == Failures::default() {
+            PERIOD
+        } else {
+            RETRY
+        })
+        .await;
         (previous, reported) = (found, Some(confirmed));
     }
 }
 
-async fn round(peers: Vec<IpAddr>, port: u16, service: Option<SocketAddr>, name: Option<&str>) -> Failures {
-    let calls = peers.into_iter().map(async |peer| fails(1, || call((peer, port).into())).await.then_some(peer));
+async fn round(
+    peers: Vec<IpAddr>,
+    port: u16,
+    service: Option<SocketAddr>,
+    name: Option<&str>,
+) -> Failures {
+    let calls = peers
+        .into_iter()
+        .map(async |peer| fails(1, || call((peer, port).into())).await.then_some(peer));
     let service = async {
         match service {
             Some(service) => fails(ATTEMPTS, || TcpStream::connect(service)).await,
@@ -78,7 +93,10 @@ async fn round(peers: Vec<IpAddr>, port: u16, service: Option<SocketAddr>, name:
     }
 }
 
-async fn fails<T, F: Future<Output = io::Result<T>>>(attempts: usize, attempt: impl Fn() -> F) -> bool {
+async fn fails<T, F: Future<Output = io::Result<T>>>(
+    attempts: usize,
+    attempt: impl Fn() -> F,
+) -> bool {
     for _ in 0..attempts {
         if matches!(timeout(PATIENCE, attempt()).await, Ok(Ok(_))) {
             return false;
@@ -95,7 +113,10 @@ async fn call(peer: SocketAddr) -> io::Result<()> {
 
 async fn listen(port: u16) -> io::Result<TcpListener> {
     // The second is for a kernel without IPv6.
-    let addresses: [SocketAddr; 2] = [(Ipv6Addr::UNSPECIFIED, port).into(), (Ipv4Addr::UNSPECIFIED, port).into()];
+    let addresses: [SocketAddr; 2] = [
+        (Ipv6Addr::UNSPECIFIED, port).into(),
+        (Ipv4Addr::UNSPECIFIED, port).into(),
+    ];
     TcpListener::bind(&addresses[..]).await
 }
 
@@ -136,6 +157,9 @@ mod tests {
         let found = round(vec![echoing], port, at(echoing), Some("127.0.0.1")).await;
         assert_eq!(found, Failures::default());
         let found = round(vec![echoing, silent, absent], port, at(absent), None).await;
-        assert_eq!((found.peers, found.service), ([silent, absent].into(), true));
+        assert_eq!(
+            (found.peers, found.service),
+            ([silent, absent].into(), true)
+        );
     }
 }

@@ -27,7 +27,9 @@ async fn accepting(issuer: &'static str) -> ApiServer {
 }
 
 fn run_pod(pods: &Path, token: &str) {
-    let volume = pods.join(token).join("volumes/kubernetes.io~projected/kube-api-access-abcde");
+    let volume = pods
+        .join(token)
+        .join("volumes/kubernetes.io~projected/kube-api-access-abcde");
     fs::create_dir_all(&volume).unwrap();
     fs::write(volume.join("token"), token).unwrap();
 }
@@ -35,18 +37,29 @@ fn run_pod(pods: &Path, token: &str) {
 #[tokio::test]
 async fn only_a_change_that_loses_tokens_and_gains_none_fails() {
     let folder = tempfile::tempdir().unwrap();
-    let (pods, old, new) = (folder.path(), accepting("old").await, accepting("new").await);
+    let (pods, old, new) = (
+        folder.path(),
+        accepting("old").await,
+        accepting("new").await,
+    );
     run_pod(pods, "old");
     run_pod(pods, "expired");
     let before = old.baseline(pods).await;
     assert_eq!(old.judge(&before, "cp-1").await, Ok(()));
     let loss = new.accepts_tokens(&before).await.unwrap_err();
-    assert!(loss.starts_with("refuses the tokens of 1 running pods"), "{loss}");
+    assert!(
+        loss.starts_with("refuses the tokens of 1 running pods"),
+        "{loss}"
+    );
 
     // An earlier release has rolled the new issuer out, and the user goes back.
     run_pod(pods, "new");
     assert_eq!(old.accepts_tokens(&new.baseline(pods).await).await, Ok(()));
 
     fs::remove_dir_all(pods.join("old")).unwrap();
-    assert_eq!(new.accepts_tokens(&before).await, Ok(()), "the pod has gone");
+    assert_eq!(
+        new.accepts_tokens(&before).await,
+        Ok(()),
+        "the pod has gone"
+    );
 }
