@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
-use k8s_openapi::api::core::v1::Secret;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, Client};
 use seedbed::crd::EtcdCluster;
@@ -40,7 +39,7 @@ pub fn measure(stage: &Stage, count: usize, watched: Duration, report: &mut Repo
             .try_collect::<()>()
             .await?;
         seed::wait_for_all::<EtcdCluster>(&client, count, &["MachineConfigsPublished"]).await?;
-        let members = Arc::new(members(&client, &names).await?);
+        let members = Arc::new(members(&client, names.iter().map(|name| (NAMESPACE, name))).await?);
         let serve = Arc::clone(&members).serve();
         while_serving(serve, async {
             seed::wait_for_all::<EtcdCluster>(&client, count, &["EtcdHealthy"]).await?;
@@ -93,14 +92,20 @@ async fn apply(client: &Client, name: &str, number: usize) -> Result<()> {
 }
 
 /// The fake members of all clusters, with certificates from the CAs that the operator has created.
-pub async fn members(client: &Client, names: &[String]) -> Result<Members> {
-    let secrets: Api<Secret> = Api::namespaced(client.clone(), NAMESPACE);
+pub async fn members(
+    client: &Client,
+    clusters: impl Iterator<Item = (&str, &String)>,
+) -> Result<Members> {
+    let names = clusters.map(|(namespace, name)| (namespace, format!("{name}-etcd")));
     let mut members = Members::default();
-    for (number, name) in names.iter().enumerate() {
-        let secret = secrets.get(&format!("{name}-etcd")).await?;
+    for (number, secret) in seed::secrets(client, names.collect())
+        .await?
+        .iter()
+        .enumerate()
+    {
         let text = |key: &str| {
             let data = secret.data.as_ref().and_then(|data| data.get(key));
-            let bytes = data.with_context(|| format!("{name}-etcd has no {key}"))?;
+            let bytes = data.with_context(|| format!("a CA has no {key}"))?;
             Ok::<_, anyhow::Error>(String::from_utf8(bytes.0.clone())?)
         };
         let ca = Authority {

@@ -11,7 +11,7 @@ use testbed::process::Spawn;
 use testbed::stage::{self, Stage};
 use testbed::wait::{LIMIT, block_until};
 
-use super::probes::with_ready_fleet;
+use super::probes::Fleet;
 use super::report::{Report, median, millis, number};
 
 const VIEW_GOAL: Duration = Duration::from_secs(1);
@@ -25,7 +25,7 @@ const DASHBOARD: &str = "127.0.0.1:7333";
 
 /// Measures all three with `count` control planes whose statuses the operator has written, while it goes on probing them.
 pub fn measure(stage: &Stage, count: usize, report: &mut Report) -> Result<()> {
-    with_ready_fleet(stage, count, async |operator, _, _| {
+    Fleet::new(stage, count, 1)?.when_ready(stage, async |operator, _, _| {
         operator.settled(QUIET, 5 * LIMIT).await?;
         let mut timed = |what: &str, goal: Duration, look: &dyn Fn() -> Result<usize>| {
             let took = median_time(look, count).with_context(|| what.to_owned())?;

@@ -68,9 +68,6 @@ use testbed::up;
 
 use self::report::Report;
 
-/// Default time to measure a settled operator.
-const IDLE: Duration = Duration::from_secs(180);
-
 /// A benchmark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum Benchmark {
@@ -136,9 +133,12 @@ pub struct Arguments {
     /// Number of etcd clusters for `etcd-scale`, and of control planes with agents for `probes` and `fleet`.
     #[arg(long, default_value_t = 1000)]
     clusters: usize,
-    /// Seconds to measure a settled operator (default: 180, and twice 330 for `probes`).
-    #[arg(long)]
-    idle_seconds: Option<u64>,
+    /// Number of namespaces for the control planes of `probes`.
+    #[arg(long, default_value_t = 1)]
+    namespaces: usize,
+    /// Seconds to measure a settled operator.
+    #[arg(long, default_value_t = 180)]
+    idle_seconds: u64,
 }
 
 impl Arguments {
@@ -146,8 +146,8 @@ impl Arguments {
         self.benchmarks.is_empty() || self.benchmarks.contains(&benchmark)
     }
 
-    fn idle(&self, usual: Duration) -> Duration {
-        self.idle_seconds.map_or(usual, Duration::from_secs)
+    fn watched(&self) -> Duration {
+        Duration::from_secs(self.idle_seconds)
     }
 }
 
@@ -172,12 +172,14 @@ fn measure_operator(arguments: &Arguments, report: &mut Report) -> Result<()> {
         on_a_stage(|stage| publish::latency(stage, arguments.tries, report))?;
     }
     if arguments.includes(Benchmark::Idle) {
-        let watched = arguments.idle(IDLE);
+        let watched = arguments.watched();
         on_a_stage(|stage| idle::measure(stage, watched, report))?;
     }
     if arguments.includes(Benchmark::Probes) {
-        let (count, watched) = (arguments.clusters, arguments.idle(probes::ROUND));
-        on_a_stage(|stage| probes::measure(stage, count, watched, report))?;
+        on_a_stage(|stage| {
+            let fleet = probes::Fleet::new(stage, arguments.clusters, arguments.namespaces)?;
+            probes::measure(stage, &fleet, arguments.watched(), report)
+        })?;
     }
     if arguments.includes(Benchmark::Fleet) {
         on_a_stage(|stage| fleet::measure(stage, arguments.clusters, report))?;
@@ -186,7 +188,7 @@ fn measure_operator(arguments: &Arguments, report: &mut Report) -> Result<()> {
         on_a_joinable_stage(|stage| tokens::measure(stage, arguments.pools, report))?;
     }
     if arguments.includes(Benchmark::EtcdScale) {
-        let (count, watched) = (arguments.clusters, arguments.idle(IDLE));
+        let (count, watched) = (arguments.clusters, arguments.watched());
         on_a_stage(|stage| etcd_scale::measure(stage, count, watched, report))?;
     }
     if arguments.includes(Benchmark::Scale) {
@@ -201,7 +203,7 @@ fn measure_operator(arguments: &Arguments, report: &mut Report) -> Result<()> {
 
 fn measure_clusters(arguments: &Arguments, report: &mut Report) -> Result<()> {
     if arguments.includes(Benchmark::BringUp) {
-        let (rounds, watched) = (arguments.rounds, arguments.idle(IDLE));
+        let (rounds, watched) = (arguments.rounds, arguments.watched());
         on_a_stage(|stage| bring_up::measure(stage, rounds, watched, report))?;
     }
     if arguments.includes(Benchmark::Servers) {

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use testbed::progress;
-use testbed::release::Replica;
-use testbed::stage::Stage;
+use testbed::release::{Release, Replica};
+use testbed::stage::{self, Stage};
 use testbed::wait::{LIMIT, block_until, until_within};
 
 /// Name of the one replica that benchmarks run.
@@ -49,7 +49,12 @@ impl Usage {
 impl Operator {
     /// Starts it and waits until it leads.
     pub fn start(stage: &Stage) -> Result<Self> {
-        let operator = Self(stage.operator(REPLICA)?);
+        Self::start_of(&stage.release)
+    }
+
+    /// The same for another release than that of the stage.
+    pub fn start_of(release: &Release) -> Result<Self> {
+        let operator = Self(release.start(&stage::program()?, REPLICA)?);
         let leads = block_until("the operator to lead", LIMIT, || {
             operator.0.process().check()?;
             ensure!(operator.0.leads()?);

@@ -3,18 +3,17 @@
 //! The machines are fakes (`machine_double`, `etcd_double`): 3,000 real ones would not fit on one computer. The operator sends
 //! them the same requests as real machines, and finds every control plane whole and up to date, with all checks passed.
 
-use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use k8s_openapi::api::core::v1::Secret;
-use kube::{Api, Client};
+use kube::Client;
 use seedbed::crd::ControlPlane;
-use testbed::agent;
 use testbed::https::while_serving;
 use testbed::progress::{Progress, say};
+use testbed::release::Release;
 use testbed::stage::{NAMESPACE, Stage};
+use testbed::{agent, checkout};
 
 use super::etcd_double::Members;
 use super::machine_double::{Booted, Machines};
@@ -41,15 +40,14 @@ const CONDITIONS: [&str; 7] = [
     "WritesAccepted",
     "PodsWorking",
 ];
-/// Default length of each of the two measurements. Together they include the operator's longest period, of ten minutes.
-pub const ROUND: Duration = Duration::from_secs(330);
 
-/// Creates `count` control planes of three machines, and replaces the operator. Measures that for `watched` from the moment it
+/// Creates the `fleet`, and replaces the operator. Measures that for `watched` from the moment it
 /// leads, and then for as long again.
-pub fn measure(stage: &Stage, count: usize, watched: Duration, report: &mut Report) -> Result<()> {
-    with_ready_fleet(stage, count, async |operator, members, machines| {
+pub fn measure(stage: &Stage, fleet: &Fleet, watched: Duration, report: &mut Report) -> Result<()> {
+    let count = fleet.control_planes.len();
+    fleet.when_ready(stage, async |operator, members, machines| {
         drop(operator);
-        let operator = Operator::start(stage)?;
+        let operator = Operator::start_of(&fleet.release)?;
         let visits = [&members.visits, &*machines.visits];
         visits.into_iter().for_each(Visits::restart);
         for phase in ["after the operator's start", "settled"] {
@@ -75,36 +73,96 @@ fn seed_cpu(stage: &Stage) -> Result<Duration> {
     Ok(seed::cpu(stage)?.values().sum())
 }
 
-/// Does `work` once `count` control planes of three machines are ready and up to date.
-pub fn with_ready_fleet(
-    stage: &Stage,
-    count: usize,
-    work: impl AsyncFnOnce(Operator, &Members, &Machines) -> Result<()> + Send,
-) -> Result<()> {
-    seed::add_listening_addresses(stage)?;
-    let operator = Operator::start(stage)?;
-    seed::with_client(stage, |client| async move {
-        let names: Vec<String> = (0..count)
-            .map(|number| format!("agents-{number}"))
-            .collect();
-        let all = names.iter().enumerate().map(|(number, name)| {
-            let mut object = objects::without_machines(name, number);
-            object["spec"]["agent"] = agent::enabled();
-            object["spec"]["endpoint"]["host"] = object["spec"]["machines"][0]["address"].clone();
-            object
-        });
-        publish::apply_all(&client, all).await?;
-        seed::wait_for_all::<ControlPlane>(&client, count, &["MachineConfigsPublished"]).await?;
-        let members = Arc::new(etcd_scale::members(&client, &names).await?);
-        let machines = Arc::new(machines(&client, &names).await?);
-        let (etcd, others) = (Arc::clone(&members).serve(), Arc::clone(&machines).serve());
-        let serve = async move { futures::try_join!(etcd, others).map(drop) };
-        while_serving(serve, async {
-            seed::wait_for_all::<ControlPlane>(&client, count, &CONDITIONS).await?;
-            work(operator, &members, &machines).await
+/// Control planes of three machines, and the release that watches their namespaces.
+pub struct Fleet {
+    /// The namespace and the name of each.
+    control_planes: Vec<(String, String)>,
+    release: Release,
+}
+
+impl Fleet {
+    /// Prepares the seed for `count` control planes in so many `namespaces`.
+    pub fn new(stage: &Stage, count: usize, namespaces: usize) -> Result<Self> {
+        seed::add_listening_addresses(stage)?;
+        let mut all = vec![NAMESPACE.to_owned()];
+        for number in 1..namespaces {
+            all.push(format!("{NAMESPACE}-{number}"));
+            stage.kubectl(&["create", "namespace", &all[number]])?;
+        }
+        let watched = format!("watchNamespaces={{{}}}", all.join(","));
+        let values = ["--reuse-values", "--set", &watched];
+        let names = (0..count).map(|number| format!("agents-{number}"));
+        Ok(Self {
+            release: (stage.release).upgrade(&checkout().join("charts/seedbed"), &values)?,
+            control_planes: all.into_iter().cycle().zip(names).collect(),
         })
-        .await
-    })
+    }
+
+    /// Does `work` once all are ready and up to date.
+    pub fn when_ready(
+        &self,
+        stage: &Stage,
+        work: impl AsyncFnOnce(Operator, &Members, &Machines) -> Result<()> + Send,
+    ) -> Result<()> {
+        let (operator, count) = (
+            Operator::start_of(&self.release)?,
+            self.control_planes.len(),
+        );
+        seed::with_client(stage, |client| async move {
+            let all = self.names().enumerate().map(|(number, (namespace, name))| {
+                let mut object = objects::without_machines(name, number);
+                object["metadata"]["namespace"] = namespace.into();
+                object["spec"]["agent"] = agent::enabled();
+                object["spec"]["endpoint"]["host"] =
+                    object["spec"]["machines"][0]["address"].clone();
+                object
+            });
+            publish::apply_all(&client, all).await?;
+            seed::wait_for_all::<ControlPlane>(&client, count, &["MachineConfigsPublished"])
+                .await?;
+            let members = Arc::new(etcd_scale::members(&client, self.names()).await?);
+            let machines = Arc::new(self.machines(&client).await?);
+            let (etcd, others) = (Arc::clone(&members).serve(), Arc::clone(&machines).serve());
+            let serve = async move { futures::try_join!(etcd, others).map(drop) };
+            while_serving(serve, async {
+                seed::wait_for_all::<ControlPlane>(&client, count, &CONDITIONS).await?;
+                work(operator, &members, &machines).await
+            })
+            .await
+        })
+    }
+
+    fn names(&self) -> impl Iterator<Item = (&str, &String)> {
+        (self.control_planes.iter()).map(|(namespace, name)| (namespace.as_str(), name))
+    }
+
+    /// Fakes of all machines, with the files that real ones would boot with.
+    async fn machines(&self, client: &Client) -> Result<Machines> {
+        let progress = Progress::start("create the fake machines");
+        let names = self
+            .names()
+            .enumerate()
+            .flat_map(|(number, (namespace, name))| {
+                objects::machines(number)
+                    .map(|(machine, _)| (namespace, format!("{name}-{machine}")))
+            });
+        let mut machines = Machines::default();
+        for (number, configs) in seed::secrets(client, names.collect())
+            .await?
+            .chunks(3)
+            .enumerate()
+        {
+            let mut booted: Vec<Booted> = Vec::new();
+            for ((name, address), config) in objects::machines(number).into_iter().zip(configs) {
+                let value = config.data.as_ref().and_then(|data| data.get("value"));
+                let value = value.context("a machine config has no value")?;
+                booted.push((name, address.parse()?, user_data::parse(&value.0)));
+            }
+            machines.add(&booted)?;
+        }
+        progress.done();
+        Ok(machines)
+    }
 }
 
 fn report_gaps(what: &str, [members, agents]: [&Visits; 2], report: &mut Report) {
@@ -151,24 +209,4 @@ fn report_cost(
         format!("{what}: requests to the seed"),
         format!("{requests:.0} a second"),
     );
-}
-
-/// Fakes of all machines, with the files that real ones would boot with.
-async fn machines(client: &Client, names: &[String]) -> Result<Machines> {
-    let progress = Progress::start(&format!("create {} fake machines", 3 * names.len()));
-    let secrets: Api<Secret> = Api::namespaced(client.clone(), NAMESPACE);
-    let mut machines = Machines::default();
-    for (number, control_plane) in names.iter().enumerate() {
-        let mut booted: Vec<Booted> = Vec::new();
-        for (name, address) in objects::machines(number) {
-            let secret = secrets.get(&format!("{control_plane}-{name}")).await?;
-            let value = secret.data.as_ref().and_then(|data| data.get("value"));
-            let value = value.with_context(|| format!("{control_plane}-{name} has no value"))?;
-            let address: Ipv4Addr = address.parse()?;
-            booted.push((name, address, user_data::parse(&value.0)));
-        }
-        machines.add(&booted)?;
-    }
-    progress.done();
-    Ok(machines)
 }

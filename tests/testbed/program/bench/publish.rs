@@ -225,7 +225,9 @@ pub async fn apply_all(client: &Client, objects: impl Iterator<Item = Value>) ->
 }
 
 async fn apply(client: &Client, object: &Value) -> Result<()> {
-    let api: Api<ControlPlane> = Api::namespaced(client.clone(), NAMESPACE);
+    let namespace = object["metadata"]["namespace"].as_str();
+    let api: Api<ControlPlane> =
+        Api::namespaced(client.clone(), namespace.context("no namespace")?);
     let name = object["metadata"]["name"].as_str().context("no name")?;
     api.patch(name, &PatchParams::apply("bench"), &Patch::Apply(object))
         .await

@@ -6,6 +6,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use futures::{StreamExt, TryStreamExt, stream};
+use k8s_openapi::api::core::v1::Secret;
 use kube::api::ListParams;
 use kube::core::NamespaceResourceScope;
 use kube::{Api, Client, Resource};
@@ -13,7 +15,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use testbed::network::SWITCH;
-use testbed::stage::{NAMESPACE, Stage, condition_of};
+use testbed::stage::{Stage, condition_of};
 use testbed::wait::until_within;
 use testbed::{netns, process, progress, up};
 
@@ -23,6 +25,8 @@ use super::objects::SILENT;
 const LIMIT: Duration = Duration::from_secs(1800);
 /// Interval between lists of all objects, and once more for each hundred: lists take CPU from the seed and the operator.
 const LOOK: Duration = Duration::from_secs(2);
+/// A busy seed answers each request slowly.
+const READ_AT_ONCE: usize = 32;
 
 /// Runs async `work` with an admin's client of the seed, in the seed's network namespace. An interrupt ends it.
 pub fn with_client<T: Send, F: Future<Output = Result<T>>>(
@@ -136,13 +140,23 @@ fn route(stage: &Stage, route: &[&str]) -> Result<()> {
     progress::output(&mut ip).map(drop)
 }
 
+/// The Secrets with these namespaces and names, in that order.
+pub async fn secrets(client: &Client, names: Vec<(&str, String)>) -> Result<Vec<Secret>> {
+    let read = async |(namespace, name): (&str, String)| {
+        let api: Api<Secret> = Api::namespaced(client.clone(), namespace);
+        api.get(&name).await.context(name)
+    };
+    let all = stream::iter(names).map(read).buffered(READ_AT_ONCE);
+    all.try_collect().await
+}
+
 /// Waits until these conditions are true for `count` objects of a kind.
 pub async fn wait_for_all<K>(client: &Client, count: usize, conditions: &[&str]) -> Result<()>
 where
     K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
     K: Clone + Debug + DeserializeOwned + Serialize,
 {
-    let api: Api<K> = Api::namespaced(client.clone(), NAMESPACE);
+    let api: Api<K> = Api::all(client.clone());
     let pause = LOOK * u32::try_from(1 + count / 100)?;
     until_within(
         &format!("{} of {count}", conditions.join(", ")),
