@@ -67,10 +67,9 @@ pub fn silent_worker(cluster: &Cluster) -> Result<()> {
 /// The field takes effect in a running cluster.
 pub fn failover_turned_off(cluster: &Cluster) -> Result<()> {
     let set = |enabled: bool, test: &str| {
-        cluster.edit(
-            &["ControlPlane"],
-            &json!({"fastFailover": {"enabled": enabled}}),
-        )?;
+        cluster.run(&format!(
+            r"sed -i '/fastFailover/d; s/^  addons:/  fastFailover: {{enabled: {enabled}}}\n&/' cluster.yaml"
+        ))?;
         cluster.up()?;
         (1..=3).try_for_each(|server| {
             cluster
