@@ -27,7 +27,7 @@ use super::seed_stage::{Space, lacking};
 use crate::minimal;
 
 /// Condition types of a ControlPlane.
-pub const CONDITIONS: [&str; 12] = [
+pub const CONDITIONS: [&str; 13] = [
     "Available",
     "CertificatesValid",
     "ControllersRunning",
@@ -35,6 +35,7 @@ pub const CONDITIONS: [&str; 12] = [
     "EtcdHealthy",
     "MachineConfigsPublished",
     "Paused",
+    "PodsWorking",
     "Ready",
     "Reconciling",
     "Stalled",
