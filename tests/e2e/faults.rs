@@ -100,7 +100,6 @@ fn every_fault_is_made_or_left_out_for_a_reason() -> Result<()> {
         "-rhoE",
         "^(///|#) F[0-9]+( and F[0-9]+)?[.:]",
         "e2e",
-        "incidents",
         "scenarios",
     ]);
     let made = progress::output(&mut grep)?;
