@@ -178,7 +178,15 @@ impl Contents {
             post_commands: additions.post_commands.to_vec(),
             ..MachineSpec::new(rendered, users, additions.certificates_dir)
         };
-        machine.revision = additions.revision.unwrap_or_else(|| machine.hash());
+        machine.revision = additions.revision.unwrap_or_else(|| {
+            // Earlier releases had no veto. With another revision, a machine that has an edited file would hold a rollout.
+            let files = guard::without_veto(&machine.files);
+            MachineSpec {
+                files,
+                ..machine.clone()
+            }
+            .hash()
+        });
         if additions.notes_boot {
             let revision = machine.boot_revision(additions.certificates_dir);
             let note = NodeFile::new(BOOT_REVISION, 0o600, revision);
