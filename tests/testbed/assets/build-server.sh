@@ -71,7 +71,7 @@ versioned="" installation=""
 # The releases that the mirror has.
 for release in containerd=2.3.4 runc=1.4.3 cniPlugins=1.9.1; do
     program=${release%=*}
-    download="template: https://$mirror/$program, sha256: {$arch: $(sha256sum <srv/mirror/$program | head -c 64)}"
+    download="template: https://$mirror/$program, sha256: {$arch: $(sha256sum <"srv/mirror/$program" | head -c 64)}"
     versioned+="s|^\\(      $program: {version: [0-9.]*\\)}|\\1, $download}|;"
     installation+="\\n      $program: {version: ${release#*=}, $download}"
 done
