@@ -271,7 +271,8 @@ fn summary(copy: &Value) -> Option<Value> {
     Some(summary)
 }
 
-/// The Secrets in a copy of the keys, without the annotation that a CA gains when its cluster is next backed up.
+/// The Secrets in a copy of the keys, without the annotation that a CA gains when its cluster is next backed up, and without the
+/// hash of a machine config's files, which may change. Its revision has to stay.
 fn copied(copy: &Value) -> Option<Vec<Value>> {
     let text = STANDARD
         .decode(copy["data"]["secrets.json"].as_str()?)
@@ -283,6 +284,7 @@ fn copied(copy: &Value) -> Option<Vec<Value>> {
             .cloned()
             .unwrap_or_default();
         annotations.remove("seedbed.dev/identity");
+        annotations.remove("seedbed.dev/files");
         secret["metadata"]["annotations"] = annotations.into();
     }
     Some(secrets)
