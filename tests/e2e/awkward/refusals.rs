@@ -151,7 +151,7 @@ pub fn refusing_registry(site: &Site) -> Result<()> {
             check,
             &[
                 "[images] cannot reach https://ghcr.io/v2/",
-                "1 more: curl: (22)",
+                " more: it answers 403",
             ],
         )
     })?;

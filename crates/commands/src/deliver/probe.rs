@@ -17,6 +17,8 @@ use super::output::script_output;
 use super::{AT_ONCE, Host, Network, REPOSITORY, Session};
 
 #[cfg(test)]
+mod registry_tests;
+#[cfg(test)]
 mod tests;
 
 const KUBELET: u16 = 10_250;
@@ -34,6 +36,8 @@ script_output! {
         /// Each URL with its error.
         failed_downloads: Vec<(String, String)> = "download",
         failed_registries: Vec<(String, String)> = "registry",
+        /// The URLs of manifests that a registry does not have.
+        missing_images: BTreeSet<String> = "missing",
         has_sent_udp: bool = "sent",
         heard_from: BTreeSet<String> = "heard",
         has_listened_to_the_end: bool = "listened",
@@ -118,6 +122,22 @@ fn unreached_urls(failures: &[(String, String)]) -> Option<String> {
         untrusted(url, 300),
         untrusted(&why, 200)
     ))
+}
+
+/// Names the first of the images whose manifests are not at these `urls`.
+fn missing_images(urls: &BTreeSet<String>) -> Option<String> {
+    let (repository, reference) = urls.first()?.rsplit_once("/manifests/")?;
+    let repository = repository.trim_start_matches("https://");
+    let separator = if reference.contains(':') { '@' } else { ':' };
+    let image = format!(
+        "{}{separator}{reference}",
+        repository.replacen("/v2/", "/", 1)
+    );
+    let image = untrusted(&image, 300);
+    Some(match urls.len() - 1 {
+        0 => format!("the image {image} does not exist"),
+        more => format!("the image {image} and {more} more do not exist"),
+    })
 }
 
 impl Probe<'_> {
@@ -229,8 +249,7 @@ impl Probe<'_> {
             .filter(|_| needs.configures_containerd);
         let lacking =
             images.filter(|image| !image.starts_with(REPOSITORY) && !facts.images.contains(*image));
-        // One image of each registry. A registry that answers may still refuse this machine.
-        for (name, path) in BTreeMap::from_iter(lacking.map(|image| manifest_of(image))) {
+        for (name, path) in BTreeSet::from_iter(lacking.map(|image| manifest_of(image))) {
             let mirror = needs
                 .mirrors
                 .get(name)
@@ -349,6 +368,10 @@ impl Probe<'_> {
                 if let Some(what) = unreached_urls(failures) {
                     note(check, may_change, format!("{what}; {fix}"));
                 }
+            }
+            if let Some(images) = missing_images(&tried.missing_images) {
+                let fix = "correct its version, its tag or spec.imageRepository";
+                note(Check::Images, may_change, format!("{images}; {fix}"));
             }
         }
         findings

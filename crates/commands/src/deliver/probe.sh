@@ -8,22 +8,61 @@ manifests='application/vnd.oci.image.index.v1+json, application/vnd.docker.distr
 manifests="$manifests, application/vnd.oci.image.manifest.v1+json, application/vnd.docker.distribution.manifest.v2+json"
 exec 2>/dev/null
 
-# reach KIND URL OPTION...
+# reach URL OPTION...
 reach() {
-    kind=$1 url=$2
-    shift 2
     if command -v curl >/dev/null; then
-        said=$(curl -fgsSL -o /dev/null -m 8 "$@" "$url" 2>&1)
+        output=$(curl -fgsSL -o /dev/null -m 8 -r 0-0 --max-filesize 9999 "$@" 2>&1)
         # 63: it is larger, and so it is there.
         case $? in 0 | 63) return ;; esac
-        # Registries want a token even for public images. containerd passes over a mirror that lacks one.
-        case $kind${mirror:+-mirror}$said in registry*'error: 401'* | registry-mirror*'error: 404'*) return ;; esac
     else
-        said=$(wget -nv --spider -t 1 -T 8 --no-check-certificate "$url" 2>&1)
-        # 8: any error of the server.
-        case $kind$? in *0 | registry[68]) return ;; esac
+        output=$(wget -nv --spider -t 1 -T 8 --no-check-certificate "$1" 2>&1) && return
     fi
-    echo "@$kind $url $(echo "$said" | tail -n 1)"
+    echo "@download $1 $(echo "$output" | tail -n 1)"
+}
+
+# Sets $answer, and $status to the HTTP status, or to 000 if there is none. containerd may have other CAs than curl has.
+ask() { # URL OPTION...
+    answer=$(curl -gsSLk -m 8 --proto =http,https -w '\n%{http_code}\n' --url "$@" 2>&1 | tail -c 65536 | tr -d '\r')
+    status=$(printf '%s\n' "$answer" | grep -xE '[0-9]{3}' | tail -n 1)
+}
+
+challenged() { # parameter of $challenge
+    printf '%s\n' "$challenge" | sed -n "s/.*[ ,]$1=\"\([^\"]*\)\".*/\1/p"
+}
+
+# Asks for an image's manifest as containerd does without a login.
+find_image() { # URL
+    if ! command -v curl >/dev/null; then
+        output=$(wget -nv --spider -t 1 -T 8 --no-check-certificate "$1" 2>&1)
+        # 6 and 8: the registry has answered.
+        case $? in 0 | 6 | 8) ;; *) echo "@registry $1 $(echo "$output" | tail -n 1)" ;; esac
+        return
+    fi
+    url=$1
+    ask "$url" -I -H "Accept: $manifests"
+    challenge=$(printf '%s\n' "$answer" | grep -i '^www-authenticate: *bearer ' | tail -n 1)
+    # Most registries want a token even for public images.
+    if [ "$status" = 401 ] && [ "$challenge" ]; then
+        url=$(challenged realm)
+        ask "$url" -G --data-urlencode "service=$(challenged service)" --data-urlencode "scope=$(challenged scope)"
+        if [ "$status" = 200 ]; then
+            token=$(printf '%s\n' "$answer" | sed -nE 's/.*"(access_)?token" *: *"([^"]*)".*/\2/p' | head -n 1)
+            url=$1
+            ask "$url" -I -H "Accept: $manifests" -H "Authorization: Bearer $token"
+        fi
+        [ "$status" != 403 ] || return
+    fi
+    case $status in
+    # A private image may be there for the kubelet's login.
+    2?? | 401) ;;
+    000) echo "@registry $url $(printf '%s\n' "$answer" | grep '^curl: ' | tail -n 1)" ;;
+    *) if [ "$status $url" != "404 $1" ]; then
+        echo "@registry $url it answers $status"
+    # containerd passes over a mirror that lacks an image.
+    elif [ ! "$mirror" ]; then
+        echo "@missing $1"
+    fi ;;
+    esac
 }
 
 # Only our own sockets: another program's would not note who has sent.
@@ -69,7 +108,7 @@ try)
             *) echo "@blocked $one $two" ;;
             esac) & ;;
         udp) bash -c 'for _ in 1 2 3; do echo "$3" >"/dev/udp/$1/$2"; sleep 0.1; done' bash "$one" "$two" "$three" & ;;
-        download) (for variable in $for_downloads; do use "$variable"; done && reach download "$one" ${two:+"$two"} -r 0-0 --max-filesize 9999) & ;;
+        download) (for variable in $for_downloads; do use "$variable"; done && reach "$one" ${two:+"$two"}) & ;;
         registry)
             own=$(sed -n "s/^ *\[host\.[\"']\([^\"']*\).*/\1/p" "/etc/containerd/certs.d/$one/hosts.toml" | head -n 1)
             (
@@ -77,8 +116,7 @@ try)
                 mirror=${four:-$own}
                 base=${mirror:-$two}
                 case $base in */v2 | */v2/*) ;; *) base=${base%/}/v2 ;; esac
-                # containerd may have other CAs for it than curl has.
-                reach registry "${base%/}/$three" -kI -H "Accept: $manifests"
+                find_image "${base%/}/$three"
             ) &
             ;;
         range) case ${firewall-} in

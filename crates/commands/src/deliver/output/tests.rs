@@ -12,8 +12,8 @@ pub(crate) fn assert_prints(script: &str, read: &[&str]) {
         matches.map(|all| all.get(1).unwrap().as_str()).collect()
     };
     // These shell functions print their first argument as a name.
-    let mut printed = captured(r#"(?:@|\b(?:fact|each|reach) "?)([a-zA-Z][\w-]*)"#);
-    for variable in captured(r#"\b(?:fact|each|reach) "?\$([a-z]+)"#) {
+    let mut printed = captured(r#"(?:@|\b(?:fact|each) "?)([a-zA-Z][\w-]*)"#);
+    for variable in captured(r#"\b(?:fact|each) "?\$([a-z]+)"#) {
         let lists = captured(&format!("for {variable} in ([^;]*);"));
         assert!(!lists.is_empty(), "no loop has the names in ${variable}");
         printed.extend(lists.iter().flat_map(|list| list.split(' ')));

@@ -107,6 +107,7 @@ fn only_what_a_machine_lacks_is_tried_and_at_its_mirror() {
         downloads: vec![download("runc"), download("kubelet")],
         images: [
             "registry.k8s.io/pause:3",
+            "registry.k8s.io/etcd:4",
             "quay.io/a/b:1",
             "seedbed.invalid/seedbed:1",
         ]
@@ -122,8 +123,18 @@ fn only_what_a_machine_lacks_is_tried_and_at_its_mirror() {
     );
     let expected = "tcp 10.0.0.1 6443\ntcp 10.0.0.2 6443\nudp 10.0.0.2 8472 m-3\nrange 10.244.0.0/16\ndownload https://a/kubelet.amd64\n\
                     registry docker.io https://registry-1.docker.io library/busybox/manifests/latest \n\
+                    registry registry.k8s.io https://registry.k8s.io etcd/manifests/4 https://m\n\
                     registry registry.k8s.io https://registry.k8s.io pause/manifests/3 https://m\n";
     assert_eq!(tasks, expected);
     let pinned = manifest_of("localhost:5000/a/b:1@sha256:ff");
     assert_eq!(pinned, ("localhost:5000", "a/b/manifests/sha256:ff".into()));
+}
+
+#[test]
+fn a_missing_image_is_named_as_the_manifest_names_it() {
+    let missing = ["@missing https://ghcr.io/v2/flannel-io/flannel/manifests/v0.99.0"];
+    let said = findings([&[], &missing, &[]]);
+    let expected =
+        "m-2: [images] the image ghcr.io/flannel-io/flannel:v0.99.0 does not exist; correct";
+    assert!(said[0].starts_with(expected), "{said:?}");
 }
