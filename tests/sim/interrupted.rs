@@ -2,7 +2,7 @@
 //! installed it, and only while the cluster has an API. `tests/seed` does the same to `move`.
 
 use crate::seed::Seed;
-use crate::user::{Answers, SERVERS, User, assert_says, with_user};
+use crate::user::{Answers, SERVERS, UP, User, assert_says, with_user};
 
 #[test]
 fn up_and_then_restore_go_on_after_any_step() {
@@ -15,6 +15,8 @@ fn up_and_then_restore_go_on_after_any_step() {
         assert_eq!(user.servers.deliveries(), [1; 4]);
         assert_eq!(user.status("ControlPlane", "/etcdMembers"), "3/3");
         assert!(!user.file("STATE").join("pki").exists());
+        assert_eq!(user.said().matches("Keep a copy of").count(), 1);
+        assert_eq!(user.succeeds(UP).await, "prod is ready.\n");
         let old = user.status("EtcdCluster", "/clusterID");
 
         user.script(&["machines cp-1, cp-2 loses power"]).await;

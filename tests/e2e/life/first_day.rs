@@ -84,7 +84,7 @@ fn comes_up_although_it_is_interrupted(site: &Site, up: &str) -> Result<()> {
     ensure!(said.contains("server-1: connection lost"), "{said}");
     let said = site.run(up)?;
     ensure!(
-        said.contains("prod is ready") && !said.contains("writing files"),
+        said.contains("Keep a copy of") && !said.contains("writing files"),
         "{said}"
     );
     tell("servers", &format!("up after {:.0?}", began.elapsed()));

@@ -41,6 +41,8 @@ const RECIPIENTS: &str = "recipients.txt";
 const MANIFESTS: &str = "manifests.txt";
 /// The cluster's objects after the last apply from here. Each copy of the directory has its own, so Git ignores it.
 const SEEN: &str = "seen.json";
+/// Exists until an `up` has ended with the advice for a new directory.
+const FIRST_DAY: &str = ".first-day";
 
 pub(crate) struct State {
     path: PathBuf,
@@ -313,8 +315,23 @@ impl State {
         Ok(remove_folder(&aside)?)
     }
 
-    /// What to tell the user at the end.
+    /// Remembers that a new directory's user has yet to read the first day's advice, even if this run is interrupted.
+    pub(crate) fn note_first_day(&self) -> Result<(), FileError> {
+        if self.file(KEYS).exists() {
+            return Ok(());
+        }
+        self.write(FIRST_DAY, b"")
+    }
+
+    /// What `up` tells the user at the end.
     pub(crate) fn summary(&self, name: &str) -> String {
+        match fs::remove_file(self.file(FIRST_DAY)) {
+            Ok(()) => self.first_advice(name),
+            Err(_) => format!("{name} is ready.\n"),
+        }
+    }
+
+    pub(crate) fn first_advice(&self, name: &str) -> String {
         let path = std::path::absolute(&self.path).unwrap_or_else(|_| self.path.clone());
         let [kubeconfig, keys] =
             [KUBECONFIG, KEYS].map(|file| path.join(file).display().to_string());

@@ -81,6 +81,7 @@ pub(crate) async fn up(site: &Site, request: &Request<'_>) -> Result<()> {
     };
     if request.run == Run::Real {
         site.state.lock()?;
+        site.state.note_first_day()?;
         site.state.note_flags(&site.flags)?;
     }
     match is_new(site).await? {
@@ -394,7 +395,7 @@ impl Up<'_> {
         vec![
             Step::new("save the keys", site.save(cluster)),
             Step::new(
-                "set up the other machines",
+                "wait until the cluster is ready",
                 completion::complete(site, cluster, founders, self.request.options),
             ),
             Step::new("save the list of members", site.save(cluster)),

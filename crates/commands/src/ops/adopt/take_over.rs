@@ -118,7 +118,7 @@ async fn save(state: &State, seed: &Seed, name: &str) -> Result<String> {
     let (context, client) = (&seed.context, seed.client());
     let refresh = async || state.refresh(context, &client, name, &seed.namespace).await;
     Waiter::new(context, name, TIMEOUT).until(refresh).await?;
-    Ok(state.summary(name))
+    Ok(state.first_advice(name))
 }
 
 /// An earlier run may have stored other leaves than this one has issued.
