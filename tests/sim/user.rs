@@ -268,6 +268,7 @@ impl User {
             "OTHER" => "other.seedbed",
             "OFFSITE" => "offsite",
             "SEED" => "seed.kubeconfig",
+            "CONFIG" => ".config",
             _ => "",
         })
     }
@@ -360,6 +361,7 @@ impl User {
             clock: self.world().clock.clone(),
             kubeconfig: has_seed.then_some(kubeconfig),
             kube_context: None,
+            config_directory: Some(self.file("CONFIG")),
         };
         async move {
             let (words, mut out) = (Vec::from_iter(words.iter().map(String::as_str)), Vec::new());

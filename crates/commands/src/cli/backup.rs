@@ -361,7 +361,7 @@ async fn verify(chosen: &Chosen, ssh: &Ssh) -> Result<String, Box<dyn Error>> {
     let identities = chosen
         .identity
         .as_deref()
-        .map(|path| identity::read(Some(path)))
+        .map(|path| identity::read(&ssh.context, Some(path)))
         .transpose()?;
     let (store, manifest) = find(chosen, ssh).await?;
     let (name, revision) = (manifest.name, manifest.origin.revision);
@@ -391,7 +391,7 @@ async fn download(chosen: &Chosen, ssh: &Ssh, output: &Path) -> Result<String, B
     let identities = chosen
         .identity
         .as_deref()
-        .map(|path| identity::read(Some(path)))
+        .map(|path| identity::read(&ssh.context, Some(path)))
         .transpose()?;
     let (store, manifest) = find(chosen, ssh).await?;
     let name = manifest.name;

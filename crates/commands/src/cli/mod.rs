@@ -6,7 +6,7 @@
 use std::error::Error;
 use std::ffi::OsString;
 use std::io::{self, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 
@@ -113,6 +113,12 @@ impl Command {
     }
 }
 
+fn config_directory() -> Option<PathBuf> {
+    let given = std::env::var_os("XDG_CONFIG_HOME").filter(|path| !path.is_empty());
+    let usual = || Some(std::env::home_dir()?.join(".config"));
+    given.map(PathBuf::from).or_else(usual)
+}
+
 /// Parses the command line and runs the command.
 pub fn run() -> ExitCode {
     let Cli { command, seed } = parse(std::env::args_os().collect());
@@ -122,6 +128,7 @@ pub fn run() -> ExitCode {
         clock: Clock::system(),
         kubeconfig: None,
         kube_context: None,
+        config_directory: config_directory(),
     };
     let failure = match command {
         // Their exit code 1 has another meaning.

@@ -193,7 +193,7 @@ async fn from_stored(
     mut target: Seed,
     has_agreed: bool,
 ) -> Result<String> {
-    let identities = identity::read(args.identity.as_deref())?;
+    let identities = identity::read(&target.context, args.identity.as_deref())?;
     let mut capsule = match &args.from_directory {
         Some(folder) => stored::read(folder, name, &identities, given.as_ref())?,
         None => {

@@ -52,6 +52,8 @@ pub struct Context {
     pub kubeconfig: Option<PathBuf>,
     /// `--context`.
     pub kube_context: Option<String>,
+    /// The user's `~/.config`.
+    pub config_directory: Option<PathBuf>,
 }
 
 impl Context {
@@ -186,6 +188,7 @@ pub(crate) mod tests {
             clock: Clock::manual(jiff::Timestamp::UNIX_EPOCH),
             kubeconfig: None,
             kube_context: None,
+            config_directory: None,
         }
     }
 

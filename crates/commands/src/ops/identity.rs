@@ -71,19 +71,15 @@ impl ValueParserFactory for Recipient {
 }
 
 /// The file with the user's own identity.
-fn own_file() -> Result<PathBuf> {
-    let config = std::env::var_os("XDG_CONFIG_HOME").filter(|path| !path.is_empty());
-    let config = config
-        .map(PathBuf::from)
-        .or_else(|| Some(std::env::home_dir()?.join(".config")));
-    let config = config
+fn own_file(context: &Context) -> Result<PathBuf> {
+    let config = (context.config_directory.as_ref())
         .ok_or("there is no home directory with an identity; give --recipient or --identity")?;
     Ok(config.join("seedbed/identity.txt"))
 }
 
 /// The public key of the user's own identity, if there is one.
-pub(crate) fn existing() -> Result<Option<Recipient>> {
-    let Some(path) = own_file().ok().filter(|path| path.exists()) else {
+pub(crate) fn existing(context: &Context) -> Result<Option<Recipient>> {
+    let Some(path) = own_file(context).ok().filter(|path| path.exists()) else {
         return Ok(None);
     };
     let text = text(&path)?;
@@ -101,10 +97,10 @@ pub(crate) fn existing() -> Result<Option<Recipient>> {
 
 /// The same, but makes the identity if it is missing.
 pub(crate) fn own(context: &Context) -> Result<Recipient> {
-    if let Some(recipient) = existing()? {
+    if let Some(recipient) = existing(context)? {
         return Ok(recipient);
     }
-    let (path, identity) = (own_file()?, Identity::generate());
+    let (path, identity) = (own_file(context)?, Identity::generate());
     let text = Zeroizing::new(format!("{}\n", identity.to_string().expose_secret()));
     private_folder(&path.with_file_name(""))?;
     write_file(&path, 0o600, text.as_bytes())?;
@@ -128,10 +124,10 @@ pub(crate) fn or_own(context: &Context, given: Vec<Recipient>) -> Result<Vec<Rec
 }
 
 /// Reads a file of `age-keygen`, or else the user's own. `-` is standard input.
-pub(crate) fn read(given: Option<&Path>) -> Result<Identities> {
+pub(crate) fn read(context: &Context, given: Option<&Path>) -> Result<Identities> {
     let text = match given {
         Some(path) => text(path)?,
-        None => text(&own_file()?)
+        None => text(&own_file(context)?)
             .map_err(|error| format!("{error}; put it back, or give --identity"))?,
     };
     Ok(Identities::parse(&text)?)

@@ -145,7 +145,7 @@ impl Site {
         if let Some(read) = self.identities.get() {
             return Ok(read);
         }
-        let read = identity::read(self.flags.identity.as_deref())?;
+        let read = identity::read(&self.context, self.flags.identity.as_deref())?;
         Ok(self.identities.get_or_init(|| read))
     }
 

@@ -209,7 +209,7 @@ impl State {
         let has_none = known.is_empty() && of_backups(&manifest.control_planes[0]).is_empty();
         let added = match given {
             [] if has_none => vec![identity::own(context)?],
-            [] => Vec::from_iter(identity::existing()?),
+            [] => Vec::from_iter(identity::existing(context)?),
             given => given.to_vec(),
         };
         let added = added
