@@ -98,6 +98,7 @@ fn slips_in_the_file_are_questioned_or_refused() {
         let (has_worked, said) = user.tries(UP, Answers::No).await;
         assert!(!has_worked, "{said}");
         assert_says(&said, &["remove cp-4 from prod?", "nothing was done"]);
+        assert_says(&said, &["  - spec.machines[cp-4]\n    ! a removal\n  + "]);
 
         user.save(&right);
         let (has_worked, said) = user.tries(UP, Answers::No).await;

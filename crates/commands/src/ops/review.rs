@@ -201,7 +201,8 @@ impl Review {
 
 impl fmt::Display for Review {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let objects = self.objects.iter().map(Object::to_string);
+        let text = |object: &Object| object.text(&self.machines.removed).to_string();
+        let objects = self.objects.iter().map(text);
         let parts = objects.chain([self.machines.to_string(), self.rollouts.clone()]);
         for part in parts.filter(|part| !part.is_empty()) {
             writeln!(f, "{}", printable(&part))?;
@@ -210,24 +211,44 @@ impl fmt::Display for Review {
     }
 }
 
-impl fmt::Display for Object {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let state = if self.is_new { " (new)" } else { "" };
-        writeln!(f, "{}{state}", self.title)?;
-        for (field, marks) in &self.fields {
-            let (sign, values) = match values::of(&self.title, field) {
-                [Some(old), Some(new)] => ('~', format!("{old} -> {new}")),
-                [Some(old), None] => ('-', old),
-                [None, new] => ('+', new.unwrap_or_default()),
-            };
-            writeln!(f, "  {sign} {}: {values}", field.path)?;
-            for line in values::changed_lines(&self.title, field) {
-                writeln!(f, "      {line}")?;
+impl Object {
+    /// Each of the `removed` machines gets one line for all its fields.
+    fn text(&self, removed: &BTreeSet<String>) -> impl fmt::Display {
+        let machine_of = |field: &Field| {
+            let (name, _) = field.path.strip_prefix("spec.machines[")?.split_once(']')?;
+            removed.get(name)
+        };
+        fmt::from_fn(move |f| {
+            let state = if self.is_new { " (new)" } else { "" };
+            writeln!(f, "{}{state}", self.title)?;
+            let groups = self.fields.chunk_by(|(field, _), (next, _)| {
+                machine_of(field).is_some_and(|name| Some(name) == machine_of(next))
+            });
+            for group in groups {
+                let (field, _) = &group[0];
+                match machine_of(field) {
+                    Some(name) => writeln!(f, "  - spec.machines[{name}]")?,
+                    None => self.write_field(f, field)?,
+                }
+                let marks = BTreeSet::from_iter(group.iter().flat_map(|(_, marks)| marks));
+                if !marks.is_empty() {
+                    let marks = Vec::from_iter(marks.iter().map(|mark| mark.as_str()));
+                    writeln!(f, "    ! {}", marks.join("; "))?;
+                }
             }
-            if !marks.is_empty() {
-                let marks = Vec::from_iter(marks.iter().map(|mark| mark.as_str()));
-                writeln!(f, "    ! {}", marks.join("; "))?;
-            }
+            Ok(())
+        })
+    }
+
+    fn write_field(&self, f: &mut fmt::Formatter<'_>, field: &Field) -> fmt::Result {
+        let (sign, values) = match values::of(&self.title, field) {
+            [Some(old), Some(new)] => ('~', format!("{old} -> {new}")),
+            [Some(old), None] => ('-', old),
+            [None, new] => ('+', new.unwrap_or_default()),
+        };
+        writeln!(f, "  {sign} {}: {values}", field.path)?;
+        for line in values::changed_lines(&self.title, field) {
+            writeln!(f, "      {line}")?;
         }
         Ok(())
     }
