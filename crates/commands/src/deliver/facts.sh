@@ -29,12 +29,16 @@ ip -o address show | awk '{ sub("/.*", "", $4); print $4 }' | each own
 cat /proc/net/tcp /proc/net/tcp6 | awk '$4 == "0A" { sub(".*:", "", $2); print $2 }' | sort -u | each port
 
 ip -o route show | awk '$1 ~ /\// && !/ dev (cni|flannel|cali|cilium|tunl|vxlan)/ && !/^blackhole/ { print $1 }' | head -n 64 | each route
-if ufw status verbose | grep -qE '^Default: (deny|reject) \(incoming' || systemctl is-active -q firewalld ||
-    { nft -t list ruleset; iptables -S INPUT; } | grep -qE 'hook input .* policy drop|^-P INPUT DROP|^-A INPUT -j (DROP|REJECT)'; then
-    fact filters yes
+# These are slow, and only matter before a machine joins.
+if [ ! -e /etc/kubernetes/manifests/seedbed-agent.yaml ]; then
+    if ufw status verbose | grep -qE '^Default: (deny|reject) \(incoming' || systemctl is-active -q firewalld ||
+        { nft -t list ruleset; iptables -S INPUT; } | grep -qE 'hook input .* policy drop|^-P INPUT DROP|^-A INPUT -j (DROP|REJECT)'; then
+        fact filters yes
+    fi
+    sshd -T | sed -n 's/^port //p' | each ssh-port
+    ! { has firewall-cmd || has dnf; } || fact prefers-firewalld yes
+    ! ip link show cilium_host >/dev/null || fact cilium yes
 fi
-sshd -T | sed -n 's/^port //p' | each ssh-port
-! { has firewall-cmd || has dnf; } || fact prefers-firewalld yes
 setting() { sed -n "s/^[[:blank:]]*\(export \)\{0,1\}$1=//Ip" /etc/environment | tr -d "\"'"; }
 setting https_proxy | each proxy
 setting no_proxy | each no-proxy
@@ -46,7 +50,6 @@ for program in ip curl wget tar gzip ctr runc; do ! has $program || fact program
 [ ! -d /opt/cni/bin ] || (cd /opt/cni/bin && ls bridge host-local loopback portmap >/dev/null && fact program cni_plugins)
 sed -n "s/^root *= *[\"']\([^\"']*\).*/\1/p" /etc/containerd/config.toml | grep -vx /var/lib/containerd | each containerd-root
 for file in /etc/cni/net.d/*.conf /etc/cni/net.d/*.conflist /etc/cni/net.d/*.json; do [ ! -e "$file" ] || fact cni "$file"; done
-! ip link show cilium_host >/dev/null || fact cilium yes
 [ ! -d /var/lib/etcd/member ] || fact etcd-data /var/lib/etcd/member
 [ ! -e /var/lib/kubelet/pki/kubelet-client-current.pem ] || fact kubelet-certificate yes
 for unit in k3s k3s-agent rke2-server rke2-agent k0scontroller k0sworker snap.microk8s.daemon-kubelite; do

@@ -62,7 +62,8 @@ impl Rules {
         const PLAIN: &str = "etcd and the pods use public addresses, and the pods' traffic is not encrypted; give the servers a private network";
         let mut own = facts.networks().map(|own| own.addr());
         let is_open = own.any(|own| is_public(own) && own.is_ipv6() == address.is_ipv6());
-        if !is_open || facts.filters_input {
+        // A machine that has joined is not asked about its firewall.
+        if !is_open || facts.filters_input || facts.has_agent {
             return is_public(address).then(|| PLAIN.to_owned());
         }
         let mut ssh: Vec<u16> = facts.ssh_ports.iter().copied().take(8).collect();

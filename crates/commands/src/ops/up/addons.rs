@@ -41,11 +41,11 @@ pub(super) async fn check_kernels(
     .into())
 }
 
-/// Warns of what is known to be wrong by now.
+/// Warns of what the operator has found wrong by now.
 pub(super) async fn report(site: &Site, cluster: &Cluster<'_>) -> Result<()> {
     let reader = cluster.reader(cluster.client().await?);
     let observed = reader
-        .one(site.name(), site.namespace())
+        .stored(site.name(), site.namespace())
         .await
         .ok()
         .flatten();

@@ -165,6 +165,7 @@ fn what_the_internet_can_reach_is_named_with_the_rules() {
     let private = notes("@address 10.0.0.N/24 static\n@prefers-firewalld yes");
     assert!(private.contains("firewall-cmd") && !private.contains("etcd"));
     assert_eq!(notes("@address 10.0.0.N/24 static\n@filters yes"), "");
+    assert_eq!(notes("@agent yes"), closed);
 }
 
 #[test]
