@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use k8s_openapi::api::apps::v1::DaemonSet;
-use kube::{Api, Client, ResourceExt};
+use kube::{Api, Client};
 use seedbed_clients::kube_ext::call::within;
 use seedbed_clients::kube_ext::read::get_opt;
 use seedbed_clients::runtime::own_cluster::OwnCluster;
@@ -13,8 +13,9 @@ use seedbed_clients::workload::{Readiness, network_plugin, restarts};
 use seedbed_core::conditions::{Cause, EventReason};
 use seedbed_core::domain::HostPort;
 use seedbed_core::machine::host::Reach;
-use seedbed_core::objects::names::ANNOTATION_ACCEPT_ENDPOINT;
-use seedbed_core::resolve::control_plane::endpoint::{Endpoints, for_nodes, for_people};
+use seedbed_core::resolve::control_plane::endpoint::{
+    Endpoints, for_nodes, for_people, is_accepted,
+};
 
 use super::live::Live;
 use super::plan::endpoint::{Facts, Unproven, next};
@@ -52,10 +53,7 @@ pub async fn follow(published: &Published<'_>, live: &Live) -> Option<(Endpoints
     let api_server = object.spec.api_server.as_ref();
     let facts = Facts {
         has_kept_failing: since.age(now) > START,
-        accepted: object
-            .annotations()
-            .get(ANNOTATION_ACCEPT_ENDPOINT)
-            .map(String::as_str),
+        is_accepted: is_accepted(object, &all.wanted),
         workers: workers.await.unwrap_or_else(|why| Workers {
             awaited: Some(why),
             left_out: None,

@@ -25,6 +25,8 @@ pub struct Followed {
     pub status: Option<RotationStatus>,
     /// Set once all machines of the control plane have these steps, which workers then get.
     pub steps: Option<Steps>,
+    /// No machine gets the new keys until a copy of them is outside the cluster.
+    pub awaits_copy: bool,
 }
 
 /// What the machines have answered, and what they should run.

@@ -67,12 +67,14 @@ pub async fn follow(
     let (object, stored, context) = (published.object, &published.found.keys, published.context);
     let lagging = rotation::lagging(&published.resolved.control_plane, live);
     let steps = Some(stored.steps()).filter(|_| lagging.is_none());
+    let awaits_copy = rotation::awaits_copy(object, stored, live);
     let spec = object.spec.certificates.clone().unwrap_or_default();
     let next = cluster.and_then(|cluster| stored.next(&spec, cluster, context.clock.now()));
     let Some(next) = next else {
         return Ok(Followed {
             status: None,
             steps,
+            awaits_copy,
         });
     };
     let held = match next.edit {
@@ -94,6 +96,7 @@ pub async fn follow(
     Ok(Followed {
         status: Some(hold.status(phase, stored, next.keys)),
         steps,
+        awaits_copy,
     })
 }
 

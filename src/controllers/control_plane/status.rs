@@ -14,8 +14,7 @@ use seedbed_core::conditions::{
     first_to_expire, is_true, without_probes,
 };
 use seedbed_core::crd::{
-    BackupStatus, ControlPlane, ControlPlaneStatus, EtcdCluster, MachineStatus, RotationPhase,
-    WaveStatus,
+    BackupStatus, ControlPlane, ControlPlaneStatus, EtcdCluster, MachineStatus, WaveStatus,
 };
 use seedbed_core::domain::{Machine, untrusted};
 use seedbed_core::objects::{adopted, ledger, names};
@@ -331,8 +330,9 @@ fn outdated_keys(live: &Live) -> Option<Cause> {
 
 /// No rollout is planned while new keys have no copy, so none can say that machines are behind.
 fn unsaved_keys(probed: &Probed) -> Option<Cause> {
-    let rotation = probed.live.keys.status.as_ref()?;
-    (probed.rollout.is_none() && rotation.phase == RotationPhase::Trusting).then(|| Cause {
+    let keys = &probed.live.keys;
+    let rotation = keys.status.as_ref()?;
+    keys.awaits_copy.then(|| Cause {
         reason: Reason::RollingOut,
         message: rotation.message.clone(),
     })

@@ -360,7 +360,7 @@ impl Account {
         let unfit: Vec<&str> = unfit.collect();
         if !unfit.is_empty() {
             // A change that is not the rollout's, such as a larger quota, takes a manifest away for a while.
-            let is_busy = self.last_restart.iter().any(|last| last.step.is_some());
+            let is_busy = self.is_restarting();
             let why = match is_busy {
                 true => "its agent is making another change".to_owned(),
                 false => format!("{instead} for {}", unfit.join(", ")),

@@ -210,7 +210,7 @@ pub fn is_asked_for(waiting: &WaveWait) -> bool {
 }
 
 fn record(object: &ControlPlane) -> Option<(&RolloutFollows, &WaveStatus)> {
-    let follows = object.spec.rollout.as_ref()?.follows.as_ref()?;
+    let follows = object.spec.follows()?;
     Some((follows, object.status.as_ref()?.wave.as_ref()?))
 }
 

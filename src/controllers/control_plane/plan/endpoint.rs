@@ -18,8 +18,8 @@ pub struct Facts<'a> {
     pub unproven: Option<Unproven>,
     /// The trial has failed for longer than certificates and forwarders need to start.
     pub has_kept_failing: bool,
-    /// The value of the annotation that stands in for a proof.
-    pub accepted: Option<&'a str>,
+    /// A person has vouched for the wanted endpoint, which stands in for a proof.
+    pub is_accepted: bool,
     pub workers: Workers,
     /// Every pod of kube-proxy has the published endpoint.
     pub has_kube_proxy_moved: bool,
@@ -68,7 +68,7 @@ fn hold(all: &Endpoints, facts: &Facts<'_>) -> Option<Cause> {
         message: format!("clients keep {kept}, because {why}"),
     };
     let awaited = |why: &String| changing(format!("waiting to try the new endpoint: {why}"));
-    if facts.accepted == Some(&wanted.to_string()) {
+    if facts.is_accepted {
         return None;
     }
     if let Some(why) = all.stranded().or_else(|| dependent(all, facts)) {
@@ -167,7 +167,7 @@ mod tests {
         Facts {
             unproven: None,
             has_kept_failing: false,
-            accepted: None,
+            is_accepted: false,
             workers: Workers::default(),
             has_kube_proxy_moved: true,
             operator: None,
@@ -202,14 +202,7 @@ mod tests {
             ),
             (
                 Facts {
-                    accepted: Some("10.0.0.12:6443"),
-                    ..failed()
-                },
-                Some(Reason::EndpointUnreachable),
-            ),
-            (
-                Facts {
-                    accepted: Some("10.0.0.11:6443"),
+                    is_accepted: true,
                     ..failed()
                 },
                 None,

@@ -58,7 +58,8 @@ pub fn retired(endpoint: PublishedEndpoint) -> PublishedEndpoint {
 }
 
 /// Whether a person has vouched for this endpoint.
-fn is_accepted(object: &crd::ControlPlane, endpoint: &PublishedEndpoint) -> bool {
+#[doc(hidden)]
+pub fn is_accepted(object: &crd::ControlPlane, endpoint: &PublishedEndpoint) -> bool {
     let accepted = object.annotations().get(ANNOTATION_ACCEPT_ENDPOINT);
     accepted == Some(&for_people(endpoint).to_string())
 }
