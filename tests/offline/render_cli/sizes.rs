@@ -1,8 +1,9 @@
 //! The user data of machines with P-256 keys is as small as `docs/machines.md` says.
 
 use std::path::Path;
+use std::process::Command;
 
-use super::{changed, manifest, rendered};
+use super::{changed, example, manifest, rendered};
 use crate::user_data;
 
 /// Limit of EC2 in bytes, the lowest of all platforms.
@@ -70,6 +71,37 @@ fn a_p256_machine_fits_the_promised_size() {
             }
         }
     }
+}
+
+#[test]
+fn the_manual_has_two_ways_to_fit_the_preset_into_ec2() {
+    let folder = tempfile::tempdir().expect("folder");
+    let first_machine = |name: &str, settings: &str| {
+        let spec = format!(
+            "spec:\n  agent: {{image: \"{AGENT_IMAGE}\"}}\n  machineConfig: {{format: CloudConfig, {settings}}}"
+        );
+        let file = changed(folder.path(), &example("ha.yaml"), |text| {
+            text.replacen("spec:", &spec, 1)
+        });
+        let output = folder.path().join(name);
+        rendered(&file, &output, None);
+        output
+    };
+    // `render` fails if a machine is over its budget.
+    first_machine("without", "osPreparation: false, sizeBudgetBytes: 16384");
+
+    let output = first_machine("whole", "sizeBudgetBytes: 21800");
+    let mut quotes = include_str!("../../../docs/machines.md").split('`');
+    let unwrap = quotes.find(|quote| quote.contains("user-data.gz"));
+    let script = format!(
+        "cp cp-1.user-data user-data; {}; gunzip <user-data.gz",
+        unwrap.expect("a command")
+    );
+    let mut shell = Command::new("sh");
+    let unpacked = shell.args(["-ec", &script]).current_dir(&output).output();
+    assert!(unpacked.expect("sh").stdout.starts_with(b"#cloud-config\n"));
+    let packed = std::fs::read(output.join("user-data.gz")).expect("the file");
+    assert!(packed.len() <= EC2, "{}", packed.len());
 }
 
 #[test]

@@ -135,7 +135,7 @@ pub enum MachineConfigError {
     /// The user data exceeds its budget, so nothing is published.
     #[error(
         "the machine config has {size} bytes as stored, {budget} are allowed; largest files: {}; \
-         remove some of spec.machineConfig.files, use ECDSA-P256 keys and profile Standard, or \
+         leave something out, as \"Size\" in docs/machines.md says, or \
          raise spec.machineConfig.sizeBudgetBytes to what the machines' platform takes",
         list(largest)
     )]
