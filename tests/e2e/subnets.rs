@@ -57,11 +57,12 @@ fn journey() {
     ]);
 }
 
+/// Without redirects, which would let the servers talk to each other directly.
+const BECOME_A_ROUTER: &str = "sysctl -qw net.ipv4.ip_forward=1 net.ipv4.conf.all.send_redirects=0 net.ipv4.conf.eth0.send_redirects=0";
+
 /// Gives each server a subnet of its own at every boot, with the jump host as the router.
 fn route(site: &Servers) -> Result<()> {
-    site.jump.shell_output(
-        "sysctl -qw net.ipv4.ip_forward=1 net.ipv4.conf.all.send_redirects=0 net.ipv4.conf.eth0.send_redirects=0",
-    )?;
+    site.jump.shell_output(BECOME_A_ROUTER)?;
     site.laptop.shell_output("ip route add 10.0.0.0/16 via 10.0.0.3 && printf 'Host 10.0.*\\n  ProxyJump ubuntu@198.18.0.3\\n' >>/root/.ssh/config")?;
     for (number, server) in (1..).zip(&site.servers) {
         site.jump

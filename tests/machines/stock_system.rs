@@ -13,6 +13,7 @@ use testbed::build::NEXT_CONTAINERD;
 use testbed::images::content::TOOLS_IMAGE;
 use testbed::rootfs::addons::NETWORK_POLICIES;
 use testbed::rootfs::stock::{self, System};
+use testbed::servers::APPROVE;
 use testbed::vm::{SERVER, Vm};
 use testbed::wait::block_until;
 use testbed::{Component, StateDir, progress};
@@ -276,9 +277,7 @@ fn change(vm: &Vm, spec: &Value) -> Result<()> {
     let patch = json!({"spec": spec});
     let kubectl = "kubectl -n clusters patch controlplanes.seedbed.dev prod --type merge";
     run(vm, &format!("{kubectl} -p '{patch}'"))?;
-    let approve =
-        "seedbed plan | grep -o 'kubectl -n clusters annotate .*' >approval && bash approval";
-    block_until("the plan", LIMIT, || run(vm, approve)).map(drop)
+    block_until("the plan", LIMIT, || run(vm, APPROVE)).map(drop)
 }
 
 fn run(vm: &Vm, line: &str) -> Result<String> {

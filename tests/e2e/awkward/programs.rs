@@ -5,6 +5,7 @@ use std::fs;
 use anyhow::{Result, ensure};
 use serde_json::json;
 use testbed::build::{self, NEXT_CONTAINERD};
+use testbed::servers::APPROVE;
 use testbed::wait::block_until;
 
 use crate::site::{CONTROL_PLANE, Site, UP};
@@ -53,10 +54,5 @@ pub fn checksum_files(site: &Site) -> Result<()> {
 
 /// A single server's rollout asks first, and so does one that has failed.
 fn approve(site: &Site) -> Result<()> {
-    block_until("the question", MACHINES_LIMIT, || {
-        site.run(
-            "seedbed plan | grep -o 'kubectl -n clusters annotate .*' >approval && bash approval",
-        )
-    })
-    .map(drop)
+    block_until("the question", MACHINES_LIMIT, || site.run(APPROVE)).map(drop)
 }

@@ -45,7 +45,9 @@ pub fn kubeadm_joins(stage: &MachineStage) -> Result<()> {
         Ok(())
     })?;
     let text = stage.seedbed(&["explain", NAME, "-n", NAMESPACE])?;
-    ensure!(text.contains("spec.machines"), "{text}");
+    let advice = "add that to spec.machines with this name and address, and raise replicas";
+    let words = Vec::from_iter(text.split_whitespace()).join(" ");
+    ensure!(words.contains(advice), "{text}");
     check_voters(first)?;
 
     stage.patch(

@@ -145,13 +145,14 @@ pub fn files_and_kubelets(site: &Site) -> Result<()> {
 }
 
 /// Applies a wrong spec to the ControlPlane, and then the right one again. The wrong one may restart only one `program`, on one
-/// machine of each of the `objects`, and the cause has to name these `words`.
+/// machine of each of the `objects`, and the cause has to name these `words`. `may_restart` names what else may, for the first machine.
 fn is_taken_back(
     site: &Site,
     spec: &Value,
     objects: &[&str],
     program: &str,
     words: &[&str],
+    may_restart: fn(&str) -> Vec<String>,
 ) -> Result<()> {
     let before = Running::on(site)?;
     site.write_manifest("wrong.yaml", &[("ControlPlane", &json!({"spec": spec}))])?;
@@ -167,12 +168,9 @@ fn is_taken_back(
             machine.shell_output(&format!("test ! -e {CALL}"))?;
             restarted.push(format!("{} {program}", machine.name()));
         }
-        // Without its API server, a Node is not Ready, and the operator leaves it.
-        let operator = restarted[0].replace(program, "seedbed");
-        let allowed = match program {
-            "kube-apiserver" => &["seedbed-", &operator][..],
-            _ => &[],
-        };
+        let (first, _) = restarted[0].split_once(' ').unwrap_or_default();
+        let allowed = may_restart(first);
+        let allowed = &Vec::from_iter(allowed.iter().map(String::as_str));
         before.check_restarted(site, &restarted, allowed)?;
 
         let before = Running::on(site)?;
@@ -190,7 +188,9 @@ pub fn wrong_argument(site: &Site) -> Result<()> {
     let patch = json!({"spec": {"containers": [container]}}).to_string();
     spec["patches"] = json!([{"target": "kube-apiserver", "patch": patch}]);
     let words = ["kube-apiserver", "--max-requests-inflight"];
-    is_taken_back(site, &spec, &[CONTROL_PLANE], words[0], &words)
+    // Without its API server, a Node is not Ready, and the operator leaves it.
+    let operator = |machine: &str| vec!["seedbed-".to_owned(), format!("{machine} seedbed")];
+    is_taken_back(site, &spec, &[CONTROL_PLANE], words[0], &words, operator)
 }
 
 /// F7. Only a kubelet on its machine can tell that this cgroup does not exist. It ends at once, so nobody waits for an answer.
@@ -202,7 +202,14 @@ pub fn wrong_kubelet_setting(site: &Site) -> Result<()> {
         "/var/lib/kubelet/config.yaml",
     ];
     // Workers inherit the setting.
-    is_taken_back(site, &spec, &[CONTROL_PLANE, POOL], "kubelet", &words)
+    is_taken_back(
+        site,
+        &spec,
+        &[CONTROL_PLANE, POOL],
+        "kubelet",
+        &words,
+        |_| Vec::new(),
+    )
 }
 
 pub fn wrong_file(site: &Site) -> Result<()> {
@@ -219,6 +226,7 @@ pub fn wrong_file(site: &Site) -> Result<()> {
         &[CONTROL_PLANE],
         "containerd",
         &["containerd does not start"],
+        |_| Vec::new(),
     )?;
     ensure!(read() == before, "a machine has kept a file");
     Ok(())

@@ -75,9 +75,9 @@ pub fn only_public_addresses(site: &Site) -> Result<()> {
 }
 
 fn rent(site: &Servers) -> Result<()> {
+    site.jump.shell_output(super::BECOME_A_ROUTER)?;
     site.jump.shell_output(
-        "sysctl -qw net.ipv4.ip_forward=1 net.ipv4.conf.all.send_redirects=0 net.ipv4.conf.eth0.send_redirects=0 &&
-         ip address add 172.31.1.1/32 dev eth0 && ip route add 203.0.113.0/24 dev eth0",
+        "ip address add 172.31.1.1/32 dev eth0 && ip route add 203.0.113.0/24 dev eth0",
     )?;
     site.laptop
         .shell_output("ip route add 203.0.113.0/24 via 198.18.0.3")?;

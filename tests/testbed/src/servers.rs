@@ -19,6 +19,10 @@ use super::{checkout, netns, progress, stage};
 
 const BOOT_LIMIT: Duration = Duration::from_secs(300);
 
+/// Runs the command with which `seedbed plan` says to approve. Fails while there is none.
+pub const APPROVE: &str =
+    "seedbed plan | grep -o 'kubectl -n clusters annotate .*' >approval && bash approval";
+
 const INSTALL: &str = "set -e; cd /srv/mirror; mkdir -p /opt/cni/bin
 tar -xzf containerd -C /usr/local; tar -xzf cniPlugins -C /opt/cni/bin; cp runc /usr/sbin; cp kubelet /usr/bin";
 const UNITS: [(&str, &str); 2] = [

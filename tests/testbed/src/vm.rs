@@ -46,16 +46,21 @@ const FEWER_SWITCHES: &str = "set -e; cd /sys/kernel/debug/sched
     systemd-run -q sh -c 'while sleep 30; do pidof etcd kube-apiserver virtual-ip | xargs -rn1 chrt -arp 1; done'";
 
 /// Otherwise, statistics and Go's spinning threads leave so little CPU time that the virtual IP cannot renew its Lease. A
-/// reboot would wait 90 seconds for the containers.
-const LESS_IDLE_WORK: &str = r#"set -e; mkdir -p /etc/containerd/conf.d /etc/systemd/system.conf.d
+/// reboot would wait 90 seconds for the containers. The settings stay on the disk.
+const LESS_IDLE_WORK: &str = concat!(
+    r#"[ ! -e /etc/systemd/system.conf.d/testbed.conf ] || exit 0
+    set -e; mkdir -p /etc/containerd/conf.d /etc/systemd/system.conf.d
     printf 'version = 3\n[plugins."io.containerd.cri.v1.runtime"]\nstats_collect_period = "2m"\n' >/etc/containerd/conf.d/testbed.toml
     echo KUBELET_EXTRA_ARGS=--housekeeping-interval=2m >/etc/default/kubelet
-    printf '[Manager]\nDefaultEnvironment=GOMAXPROCS=1 GOGC=400\nDefaultTimeoutStopSec=20\n' >/etc/systemd/system.conf.d/testbed.conf
-    systemctl daemon-reload"#;
+    cat >/etc/systemd/system.conf.d/testbed.conf <<'END'
+"#,
+    include_str!("../assets/node/etc/systemd/system.conf.d/testbed.conf"),
+    "DefaultTimeoutStopSec=20\nEND\nsystemctl daemon-reload && sync"
+);
 
 pub struct Vm {
     state: StateDir,
-    system: System,
+    kernel_arguments: String,
     namespace: String,
     qemu: Option<Process>,
     /// `spec.machineConfig.installation` for the programs that can be had here, and `next` for a later containerd.
@@ -98,7 +103,10 @@ impl Vm {
             _downloads: downloads,
             installation,
             state: state.clone(),
-            system,
+            kernel_arguments: match system {
+                System::Selinux => format!("{KERNEL_ARGUMENTS} security=selinux"),
+                System::Plain | System::Netplan => KERNEL_ARGUMENTS.to_owned(),
+            },
             namespace,
             qemu: None,
         })
@@ -115,10 +123,7 @@ impl Vm {
                 "tap,ifname=tap0,script=no,downscript=no,model=virtio-net-pci",
             ])
             .args("-kernel vmlinuz -initrd initrd.img -append".split(' '))
-            .arg(match self.system {
-                System::Selinux => format!("{KERNEL_ARGUMENTS} security=selinux"),
-                System::Plain | System::Netplan => KERNEL_ARGUMENTS.to_owned(),
-            });
+            .arg(&self.kernel_arguments);
         for disk in ["disk", "swap"] {
             qemu.args([
                 "-drive",
