@@ -96,29 +96,7 @@ pub fn control_plane_is_deleted(trial: &mut Trial<'_>) -> Result<()> {
         "metadata": {"name": name, "namespace": NAMESPACE},
         "spec": object["spec"],
     }))?;
-    take_over(&trial.cluster)?;
+    let reclaim = format!("seedbed.dev/reclaim={}", jiff::Timestamp::now());
+    stage.kubectl(&["-n", NAMESPACE, "annotate", "controlplane", name, &reclaim])?;
     trial.approve()
-}
-
-/// Makes a ControlPlane the owner of what an earlier one of the same name has left behind, as docs/deleting.md says.
-fn take_over(cluster: &Cluster<'_>) -> Result<()> {
-    let (stage, name) = (cluster.stage, &cluster.name);
-    let object = stage.get("controlplane", name)?;
-    let owner = json!({
-        "apiVersion": object["apiVersion"],
-        "kind": object["kind"],
-        "name": name,
-        "uid": object["metadata"]["uid"],
-        "controller": true,
-        "blockOwnerDeletion": true,
-    });
-    let patch = json!({"metadata": {"ownerReferences": [owner]}}).to_string();
-    let selector = format!("--selector=seedbed.dev/control-plane={name}");
-    let kinds = "secrets,configmaps,etcdclusters";
-    let get = ["-n", NAMESPACE, "get", kinds, &selector, "-o", "name"];
-    for left in stage.kubectl(&get)?.lines() {
-        let object = ["-n", NAMESPACE, "patch", left, "--type=merge"];
-        stage.kubectl(&[&object[..], &["-p", &patch]].concat())?;
-    }
-    Ok(())
 }

@@ -57,7 +57,7 @@ fn a_control_plane_that_is_restored_into_another_seed_keeps_its_cluster() {
         space.control_plane(object).await?;
         space.condition("prod", "Paused", "True", "Paused").await?;
         run(&space, backup.path(), CREATE)?;
-        as_documented(&space, backup.path(), "kubectl -n clusters patch")?;
+        reclaim(&space, backup.path())?;
         let resume = json!({"spec": {"paused": null}});
         space.patch::<ControlPlane>("prod", &resume).await?;
         space.published("prod").await?;
@@ -98,7 +98,7 @@ fn what_an_orphaning_deletion_leaves_waits_for_its_next_owner() {
         let said = space
             .etcd_condition("prod", "Stalled", "True", "FoundingHalted")
             .await?;
-        ensure!(said.contains("ownerReferences"), "{said}");
+        ensure!(said.contains("seedbed.dev/reclaim"), "{said}");
 
         space.control_plane(control_plane("prod")).await?;
         let again = space
@@ -108,7 +108,7 @@ fn what_an_orphaning_deletion_leaves_waits_for_its_next_owner() {
         ensure!(space.secret_data().await? == before, "Secrets have changed");
 
         let folder = tempfile::tempdir()?;
-        as_documented(&space, folder.path(), "kubectl -n clusters patch")?;
+        reclaim(&space, folder.path())?;
         space
             .condition("prod", "Stalled", "False", "NotStalled")
             .await?;
@@ -122,15 +122,11 @@ fn what_an_orphaning_deletion_leaves_waits_for_its_next_owner() {
     });
 }
 
-/// Runs the block of commands in the documentation that contains `part`, in this folder and in the namespace of the
-/// test. Returns what it printed.
-fn as_documented(space: &Space<'_>, folder: &Path, part: &str) -> Result<String> {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/deleting.md");
-    let page = std::fs::read_to_string(page)?;
-    let blocks = page.split("```sh\n").skip(1);
-    let mut blocks = blocks.filter_map(|rest| rest.split("```").next());
-    let block = blocks.find(|block| block.contains(part));
-    run(space, folder, block.context("no such commands")?)
+/// Runs the manual's command for objects without an owner, in this folder and in the namespace of the test.
+fn reclaim(space: &Space<'_>, folder: &Path) -> Result<String> {
+    let mut lines = include_str!("../../../docs/moving.md").lines();
+    let command = lines.find(|line| line.contains("annotate seedbed"));
+    run(space, folder, command.context("no such command")?)
 }
 
 fn run(space: &Space<'_>, folder: &Path, script: &str) -> Result<String> {
