@@ -13,7 +13,7 @@ spec:
   source:
     repoURL: registry.example.net/charts
     chart: seedbed
-    targetRevision: 0.3.0
+    targetRevision: 0.4.0
     helm:
       valuesObject:
         image:

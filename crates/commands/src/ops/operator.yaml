@@ -8,9 +8,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.3.0
+    helm.sh/chart: seedbed-0.4.0
 spec:
   maxUnavailable: 1
   # By default, no pod can be evicted while none is ready, so that Nodes cannot be drained.
@@ -30,9 +30,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.3.0
+    helm.sh/chart: seedbed-0.4.0
 # Only the operator's own pods get a token.
 automountServiceAccountToken: false
 
@@ -46,9 +46,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.3.0
+    helm.sh/chart: seedbed-0.4.0
 rules:
   - apiGroups: [seedbed.dev]
     resources: [controlplanes]
@@ -102,9 +102,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.3.0
+    helm.sh/chart: seedbed-0.4.0
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -119,9 +119,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.3.0
+    helm.sh/chart: seedbed-0.4.0
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -137,9 +137,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.3.0
+    helm.sh/chart: seedbed-0.4.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -158,9 +158,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.3.0
+    helm.sh/chart: seedbed-0.4.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -179,9 +179,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.3.0
+    helm.sh/chart: seedbed-0.4.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -199,9 +199,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.3.0
+    helm.sh/chart: seedbed-0.4.0
 spec:
   replicas: 2
   # A further pod may find no Node whose port is free.
@@ -218,8 +218,8 @@ spec:
         app.kubernetes.io/instance: seedbed
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: seedbed
-        app.kubernetes.io/version: 0.3.0
-        helm.sh/chart: seedbed-0.3.0
+        app.kubernetes.io/version: 0.4.0
+        helm.sh/chart: seedbed-0.4.0
       annotations:
         seedbed.dev/stays-on-drain: "true"
     spec:
@@ -318,9 +318,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.3.0
+    helm.sh/chart: seedbed-0.4.0
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -345,9 +345,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.3.0
+    helm.sh/chart: seedbed-0.4.0
 spec:
   failurePolicy: Fail
   paramKind:
@@ -381,9 +381,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.3.0
+    helm.sh/chart: seedbed-0.4.0
 spec:
   failurePolicy: Fail
   paramKind:
@@ -417,9 +417,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.3.0
+    helm.sh/chart: seedbed-0.4.0
 spec:
   failurePolicy: Fail
   paramKind:
@@ -453,9 +453,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.3.0
+    helm.sh/chart: seedbed-0.4.0
 spec:
   policyName: objects.seedbed.seedbed-system.seedbed.dev
   validationActions: [Deny]
@@ -474,9 +474,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.3.0
+    helm.sh/chart: seedbed-0.4.0
 spec:
   policyName: controlplanes.seedbed.seedbed-system.seedbed.dev
   validationActions: [Deny]
@@ -497,9 +497,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.3.0
+    helm.sh/chart: seedbed-0.4.0
 spec:
   policyName: etcdclusters.seedbed.seedbed-system.seedbed.dev
   validationActions: [Deny]
@@ -520,9 +520,9 @@ metadata:
   labels:
     app.kubernetes.io/name: seedbed
     app.kubernetes.io/instance: seedbed
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: seedbed-0.3.0
+    helm.sh/chart: seedbed-0.4.0
 spec:
   policyName: nodepools.seedbed.seedbed-system.seedbed.dev
   validationActions: [Deny]

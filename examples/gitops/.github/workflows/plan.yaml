@@ -10,7 +10,7 @@ jobs:
       with: {fetch-depth: 2}    # the merge commit, and the base branch as its first parent
     - name: Install Seedbed
       env:
-        RELEASE: https://downloads.example.net/seedbed/0.3.0    # the version that your seed runs
+        RELEASE: https://downloads.example.net/seedbed/0.4.0    # the version that your seed runs
       run: curl -fsS "$RELEASE/install.sh" | sudo sh -s "$RELEASE"
     - name: Plan
       shell: bash

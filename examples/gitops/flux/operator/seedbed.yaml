@@ -17,7 +17,7 @@ metadata:
   namespace: seedbed-system
 spec:
   url: oci://registry.example.net/charts/seedbed
-  ref: {tag: 0.3.0}
+  ref: {tag: 0.4.0}
   layerSelector: {mediaType: application/vnd.cncf.helm.chart.content.v1.tar+gzip, operation: copy}
   interval: 1h
 ---
