@@ -76,10 +76,12 @@ pub fn lost_quorum(site: &Site) -> Result<()> {
     metrics::are_served(site)
 }
 
-/// The two lines that `docs/disaster-recovery.md` begins with.
+/// The first two commands in `docs/disaster-recovery.md`.
 pub fn commands_of_the_manual() -> Result<[String; 2]> {
     let page = fs::read_to_string(checkout().join("docs/disaster-recovery.md"))?;
-    let block = page.split("```").nth(1).context("no commands")?;
+    let mut blocks = page.split("```").skip(1).step_by(2);
+    let block = blocks.find(|block| block.starts_with("sh\n"));
+    let block = block.context("no commands")?;
     let lines = block
         .lines()
         .skip(1)

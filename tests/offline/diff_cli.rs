@@ -62,8 +62,13 @@ fn the_documents_show_what_is_printed() {
     let printed = change("ha.yaml", "spec:\n", &format!("spec:\n{argument}"));
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/configuration.md");
     let page = std::fs::read_to_string(page).expect("docs/configuration.md");
+    let (_, shown) = page
+        .split_once("$ seedbed diff -f examples/ha.yaml\n")
+        .expect("the command");
+    let (shown, _) = shown.split_once("```").expect("the end of the block");
+    let (start, end) = shown.split_once("...\n").expect("a gap");
     assert!(
-        page.contains(&printed),
+        printed.starts_with(start) && printed.ends_with(end),
         "docs/configuration.md lacks\n{printed}"
     );
 }

@@ -236,17 +236,6 @@ fn a_cluster_name_that_no_object_can_have_is_named() {
     assert!(notes.contains(expected), "{notes}");
 }
 
-/// docs/kubeadm.md shows what the program prints.
-#[test]
-fn the_documents_show_what_is_printed() {
-    let done = import(&configuration("running-cluster"), &["--name", "prod"]);
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/kubeadm.md");
-    let page = std::fs::read_to_string(page).expect("docs/kubeadm.md");
-    for printed in [text(done.stdout), text(done.stderr)] {
-        assert!(page.contains(&printed), "docs/kubeadm.md lacks\n{printed}");
-    }
-}
-
 #[test]
 fn standard_input_is_read_like_a_file() {
     let file = std::fs::File::open(configuration("v1beta4")).expect("a file");

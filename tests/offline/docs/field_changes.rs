@@ -41,7 +41,8 @@ struct Rows {
 fn every_field_of_a_spec_says_how_a_change_arrives() {
     let page = read("docs/changes.md");
     let (_, table) = page.split_once("\n## Fields\n").unwrap();
-    let lines = table.lines().filter(|line| line.starts_with("| `"));
+    let lines = table.lines().take_while(|line| !line.starts_with("## "));
+    let lines = lines.filter(|line| line.starts_with("| `"));
     let cells: Vec<Vec<&str>> = lines
         .map(|line| line.split('|').map(str::trim).collect())
         .collect();
