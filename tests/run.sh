@@ -259,7 +259,7 @@ if is_wanted lint; then
     for name in format shellcheck dependencies lints runner; do
         plan_tests lint "$name" check
     done
-    check lint format cargo fmt --all --check
+    check lint format formatting
     check lint shellcheck shell_scripts
     aside dependencies 19 check lint dependencies deny "$logs"
 fi

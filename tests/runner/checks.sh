@@ -19,6 +19,11 @@ tool() { # name, version, optimization if it has to be built
     echo "$root/bin/$1"
 }
 
+formatting() {
+    # rustfmt does not look into `cfg_select!`, which has most modules of the agent.
+    cargo fmt --all --check && rustfmt --check --edition 2024 crates/agent/src/*.rs
+}
+
 # Every file that is named *.sh or begins with the shebang of a shell.
 shell_scripts() {
     local is_script='FILENAME ~ /\.sh$/ || /^#!.*[\/ ](ba)?sh$/ { print FILENAME } { nextfile }' scripts

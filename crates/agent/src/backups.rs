@@ -28,7 +28,9 @@ pub(super) struct Place {
 impl Place {
     pub(super) fn new(settings: &Settings, backup: &str, file: &str) -> Result<Self, ChangeError> {
         if !is_name(backup) || !is_name(file) {
-            return Err(ChangeError::Unreadable("it names no file of a backup".to_owned()));
+            return Err(ChangeError::Unreadable(
+                "it names no file of a backup".to_owned(),
+            ));
         }
         let folder = settings.state.join(FOLDER).join(backup);
         Ok(Self {
@@ -118,9 +120,18 @@ fn crowded_out(all: &Path, is_written: &str, disk: Disk) -> io::Result<Vec<Strin
     }
     let cause = |one: &Stored| {
         let manifest = fs::read(all.join(&one.name).join(MANIFEST)).ok()?;
-        Some(serde_json::from_slice::<serde_json::Value>(&manifest).ok()?.get("cause")?.clone())
+        Some(
+            serde_json::from_slice::<serde_json::Value>(&manifest)
+                .ok()?
+                .get("cause")?
+                .clone(),
+        )
     };
-    let newest = |wanted| stored.iter().rfind(|one| cause(one).is_some_and(|it| it == wanted));
+    let newest = |wanted| {
+        stored
+            .iter()
+            .rfind(|one| cause(one).is_some_and(|it| it == wanted))
+    };
     // This runs for each piece, and mostly nothing has to go.
     if crowded_out_before(&[], &stored, is_written, disk).is_empty() {
         return Ok(Vec::new());
@@ -148,7 +159,10 @@ fn entries(folder: &Path) -> io::Result<Listing> {
     }
     let named = |entry: io::Result<fs::DirEntry>| {
         let entry = entry?;
-        Ok((entry.file_name().to_string_lossy().into_owned(), entry.metadata()?.len()))
+        Ok((
+            entry.file_name().to_string_lossy().into_owned(),
+            entry.metadata()?.len(),
+        ))
     };
     fs::read_dir(folder)?.map(named).collect()
 }
@@ -177,7 +191,10 @@ mod tests {
         assert_eq!(list(&settings).unwrap(), Listing::new());
         assert!(place.complete(7).is_err());
         place.complete(6).unwrap();
-        assert_eq!(list(&settings).unwrap(), [("one/capsule.age".to_owned(), 6)].into());
+        assert_eq!(
+            list(&settings).unwrap(),
+            [("one/capsule.age".to_owned(), 6)].into()
+        );
         assert_eq!(place.read(2).unwrap(), b"cdef");
         place.delete().unwrap();
         assert!(!place.folder.exists());
@@ -186,7 +203,9 @@ mod tests {
     #[test]
     fn the_newest_backups_from_before_an_upgrade_and_a_restore_go_last() {
         let all = tempfile::tempdir().unwrap();
-        let causes = ["Upgrade", "Restore", "Upgrade", "Schedule", "Request", "Schedule"];
+        let causes = [
+            "Upgrade", "Restore", "Upgrade", "Schedule", "Request", "Schedule",
+        ];
         for (name, cause) in ["a", "b", "c", "d", "e", "f"].into_iter().zip(causes) {
             let manifest = format!("{:100}", serde_json::json!({"cause": cause}).to_string());
             fs::create_dir(all.path().join(name)).unwrap();
@@ -200,7 +219,11 @@ mod tests {
 
     #[test]
     fn a_name_cannot_lead_out_of_the_folder() {
-        for (backup, file) in [("..", "journal.json"), ("one", "../../journal.json"), ("", "a")] {
+        for (backup, file) in [
+            ("..", "journal.json"),
+            ("one", "../../journal.json"),
+            ("", "a"),
+        ] {
             assert!(Place::new(&settings(Path::new("/")), backup, file).is_err());
         }
     }

@@ -267,7 +267,11 @@ pub(super) fn ctr(arguments: &[&str]) -> Result<String, String> {
 /// Runs a program with a time limit. Returns what it prints.
 pub(super) fn run(limit: Duration, words: &[&str]) -> Result<String, String> {
     let seconds = limit.as_secs_f64().to_string();
-    let done = Command::new("timeout").arg(&seconds).args(words).envs(program::proxy()).output();
+    let done = Command::new("timeout")
+        .arg(&seconds)
+        .args(words)
+        .envs(program::proxy())
+        .output();
     let done = done.map_err(|error| format!("timeout cannot be started: {error}"))?;
     let said = String::from_utf8_lossy(&done.stderr);
     // `ctr` warns of deprecated features before it names the error.

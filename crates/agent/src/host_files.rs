@@ -147,7 +147,12 @@ impl OnHost {
 
 /// Replaces or removes a file that the change does not list, because only this machine knows its content. It comes back with the
 /// others.
-pub(super) fn swap(state: &Path, path: &Path, content: Option<&[u8]>, mode: u32) -> Result<(), String> {
+pub(super) fn swap(
+    state: &Path,
+    path: &Path,
+    content: Option<&[u8]>,
+    mode: u32,
+) -> Result<(), String> {
     let name = path.to_string_lossy().replace('/', "%");
     let [old, kept] = ["old", "kept"].map(|kind| own(state, &format!("{name}.{kind}")));
     let done = keep(path, &old, &kept).and_then(|()| match content {
@@ -160,8 +165,14 @@ pub(super) fn swap(state: &Path, path: &Path, content: Option<&[u8]>, mode: u32)
 fn swap_back(state: &Path) -> io::Result<()> {
     for entry in fs::read_dir(state.join(FOLDER)).into_iter().flatten() {
         let name = entry?.file_name().to_string_lossy().into_owned();
-        if let Some(name) = name.strip_suffix(".kept").filter(|name| name.starts_with('%')) {
-            restore(Path::new(&name.replace('%', "/")), &own(state, &format!("{name}.old")))?;
+        if let Some(name) = name
+            .strip_suffix(".kept")
+            .filter(|name| name.starts_with('%'))
+        {
+            restore(
+                Path::new(&name.replace('%', "/")),
+                &own(state, &format!("{name}.old")),
+            )?;
         }
     }
     Ok(())

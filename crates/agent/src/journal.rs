@@ -15,8 +15,8 @@ use crate::domain::sha256_hex;
 use crate::machine::host::{REBOOT_STEP, WRITE_HOST_FILES};
 use crate::machine::notes::{BEFORE_COMMANDS, COMMANDS, Confirmation, FIRST_BOOT_SUMS, note_path};
 use crate::machine::{
-    BOOTSTRAP_KUBECONFIG,     Change, KUBELET_FILES, KubeletChange, MachinePod, Overwrites, Overwritten, ReportedFile,
-    RestartProgress, RestartStep, main_image, needed_steps,
+    BOOTSTRAP_KUBECONFIG, Change, KUBELET_FILES, KubeletChange, MachinePod, Overwrites,
+    Overwritten, ReportedFile, RestartProgress, RestartStep, main_image, needed_steps,
 };
 use crate::versions::etcd_minor;
 
@@ -355,7 +355,9 @@ impl Restart {
     /// The steps that undo a change on the host: those that have begun, and the start of each pod that these have touched.
     fn undoing(&self, planned: &[RestartStep]) -> Vec<RestartStep> {
         let begun = planned.len().saturating_sub(self.steps.len()) + 1;
-        let is_away = |pod: MachinePod| pod != MachinePod::Etcd && matches!(found(Path::new(&pod.manifest())), Ok(None));
+        let is_away = |pod: MachinePod| {
+            pod != MachinePod::Etcd && matches!(found(Path::new(&pod.manifest())), Ok(None))
+        };
         let is_touched = |step: &RestartStep| match step {
             RestartStep::Restart(pod) => {
                 let mut files = self.files.iter().filter(|file| file.old != file.new);
@@ -405,7 +407,11 @@ impl Restart {
     /// Whether the old version of a file that changes is still in place.
     pub(super) fn has_old(&self, path: &str) -> bool {
         let now = found(Path::new(path)).ok().flatten();
-        now.is_some_and(|now| self.files.iter().any(|file| file.old == now && file.new != now))
+        now.is_some_and(|now| {
+            self.files
+                .iter()
+                .any(|file| file.old == now && file.new != now)
+        })
     }
 
     /// Removes a file until [`Self::put`] restores it. `false`: somebody has edited it.

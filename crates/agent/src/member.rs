@@ -43,10 +43,15 @@ pub(super) fn report(settings: &Settings, is_up: bool) -> Result<MemberReport, C
     })
 }
 
-fn fault(settings: &Settings, member: &str, folders: &[PathBuf]) -> Result<Option<MemberFault>, ChangeError> {
+fn fault(
+    settings: &Settings,
+    member: &str,
+    folders: &[PathBuf],
+) -> Result<Option<MemberFault>, ChangeError> {
     let (found, journal) = changes::known(settings)?;
     let certificates = format!("{}/etcd", settings.certificates_dir);
-    let is_read = |path: &String| *path == MachinePod::Etcd.manifest() || is_below(path, &certificates);
+    let is_read =
+        |path: &String| *path == MachinePod::Etcd.manifest() || is_below(path, &certificates);
     // A new or edited file may be what is wrong.
     if journal.restarting().is_some() || journal.edited(&found).iter().any(is_read) {
         return Ok(None);
@@ -60,17 +65,28 @@ fn fault(settings: &Settings, member: &str, folders: &[PathBuf]) -> Result<Optio
         host::ask(settings, &note, &question(folders))?;
     }
     let answer = recent(&note, 4 * PERIOD).unwrap_or_default();
-    let numbers = Vec::from_iter(answer.split_whitespace().map_while(|word| word.parse::<u64>().ok()));
+    let numbers = Vec::from_iter(
+        answer
+            .split_whitespace()
+            .map_while(|word| word.parse::<u64>().ok()),
+    );
     Ok(match numbers[..] {
-        [free_kib, ..] if free_kib.saturating_mul(1024) < MIN_FREE_SPACE => Some(MemberFault::DiskFull),
-        [_, restarts] if keeps_exiting(&settings.state, restarts)? => Some(note_damage(&settings.state, member)?),
+        [free_kib, ..] if free_kib.saturating_mul(1024) < MIN_FREE_SPACE => {
+            Some(MemberFault::DiskFull)
+        }
+        [_, restarts] if keeps_exiting(&settings.state, restarts)? => {
+            Some(note_damage(&settings.state, member)?)
+        }
         _ => None,
     })
 }
 
 /// Prints the free KiB on the member's disk, and how often the kubelet has restarted it, which is in the name of its log.
 fn question(folders: &[PathBuf]) -> String {
-    let folders: Vec<String> = folders.iter().map(|folder| shell_word(&folder.to_string_lossy())).collect();
+    let folders: Vec<String> = folders
+        .iter()
+        .map(|folder| shell_word(&folder.to_string_lossy()))
+        .collect();
     format!(
         r"df -Pk {} | awk 'NR > 1 {{ print $4 }}' | sort -n | head -n 1
         ls -t /var/log/pods/kube-system_etcd-*/etcd/*.log | head -n 1 | sed 's|.*/||; s/\..*//'",
@@ -122,14 +138,16 @@ mod tests {
         assert_eq!([9, 9].map(keeps_exiting), [true; 2]);
         // It has run for longer than any back-off, and only lacks its peers.
         let note = fs::File::open(state.path().join(RESTARTS)).unwrap();
-        note.set_modified(std::time::SystemTime::now() - BACK_OFF).unwrap();
+        note.set_modified(std::time::SystemTime::now() - BACK_OFF)
+            .unwrap();
         assert_eq!([9, 0, 1, 2].map(keeps_exiting), [false, false, false, true]);
     }
 
     #[test]
     fn the_replacement_of_a_damaged_member_is_not_offered_for_replacement() {
         let state = tempfile::tempdir().unwrap();
-        let faults = ["cp-1", "cp-1", "cp-1_1", "cp-1_1"].map(|member| note_damage(state.path(), member).unwrap());
+        let faults = ["cp-1", "cp-1", "cp-1_1", "cp-1_1"]
+            .map(|member| note_damage(state.path(), member).unwrap());
         assert_eq!(faults[..2], [MemberFault::Damaged; 2]);
         assert_eq!(faults[2..], [MemberFault::DamagedAgain; 2]);
     }

@@ -61,9 +61,11 @@ pub(super) fn fetch(
             let read = image::read(IMAGE, &address, path, ctr, |from| stage(from).map(drop));
             read.and_then(|()| check_fetched(version))
         }
-        KubeletSource::Url { sha256, .. } => {
-            of_server(&address, pinned("spec.kubelet.source.url", sha256, architecture)?, version)
-        }
+        KubeletSource::Url { sha256, .. } => of_server(
+            &address,
+            pinned("spec.kubelet.source.url", sha256, architecture)?,
+            version,
+        ),
         KubeletSource::Manual => Err("somebody else installs this machine's kubelet".to_owned()),
     };
     if fetched.is_err()
@@ -180,7 +182,8 @@ pub(super) fn published(url: &str, name: &str) -> Result<String, String> {
         from.take(CHECKSUM_FILE_BYTES).read_to_end(&mut text)?;
         io::copy(from, &mut io::sink()).map(drop)
     })?;
-    checksum_in(&String::from_utf8_lossy(&text), name).ok_or_else(|| format!("{url} has no SHA-256"))
+    checksum_in(&String::from_utf8_lossy(&text), name)
+        .ok_or_else(|| format!("{url} has no SHA-256"))
 }
 
 fn checksum_in(text: &str, name: &str) -> Option<String> {
@@ -202,7 +205,10 @@ pub(super) fn curl(url: &str) -> Command {
 }
 
 /// Passes the content of a URL to `take`.
-pub(super) fn download(url: &str, take: impl FnOnce(&mut dyn Read) -> io::Result<()>) -> Result<(), String> {
+pub(super) fn download(
+    url: &str,
+    take: impl FnOnce(&mut dyn Read) -> io::Result<()>,
+) -> Result<(), String> {
     let mut curl = curl(url)
         .spawn()
         .map_err(|error| format!("curl cannot be started: {error}"))?;
@@ -320,7 +326,9 @@ pub(super) fn proxy() -> Vec<(String, String)> {
     use crate::machine::proxy::{PATH, variables};
     let all = variables(&std::fs::read_to_string(PATH).unwrap_or_default());
     let pairs = all.iter().filter_map(|variable| variable.split_once('='));
-    pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+    pairs
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
+        .collect()
 }
 
 #[cfg(test)]
@@ -381,7 +389,8 @@ mod tests {
     #[test]
     fn a_list_of_checksums_gives_that_of_the_named_file() {
         let [a, b] = ["a", "B"].map(|digit| digit.repeat(64));
-        let signed = format!("-----BEGIN PGP SIGNED MESSAGE-----\n\n{a}  runc.amd64\n{b}  runc.arm64\n");
+        let signed =
+            format!("-----BEGIN PGP SIGNED MESSAGE-----\n\n{a}  runc.amd64\n{b}  runc.arm64\n");
         assert_eq!(checksum_in(&signed, "runc.arm64"), Some(b.to_lowercase()));
         assert_eq!(checksum_in(&signed, "runc.s390x"), None);
         assert_eq!(checksum_in(&a, ""), Some(a));
@@ -394,7 +403,8 @@ mod tests {
             let given = keys
                 .iter()
                 .map(|key| ((*key).to_owned(), format!("of {key}")));
-            pinned("spec.kubelet.source.url", &given.collect(), "ours").map(Option::<&String>::cloned)
+            pinned("spec.kubelet.source.url", &given.collect(), "ours")
+                .map(Option::<&String>::cloned)
         };
         assert_eq!(found(&[]), Ok(None));
         assert_eq!(found(&["other", "ours"]), Ok(Some("of ours".to_owned())));

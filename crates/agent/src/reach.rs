@@ -34,9 +34,13 @@ async fn shake_hands(settings: &Settings, at: &str, connection: TcpStream) -> Re
     for certificate in certificates_in_der(&ca)? {
         roots.add(certificate.into())?;
     }
-    let config = ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
+    let config = ClientConfig::builder()
+        .with_root_certificates(roots)
+        .with_no_client_auth();
     let (host, _) = at.rsplit_once(':').ok_or("it has no port")?;
     let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned())?;
-    TlsConnector::from(Arc::new(config)).connect(name, connection).await?;
+    TlsConnector::from(Arc::new(config))
+        .connect(name, connection)
+        .await?;
     Ok(())
 }

@@ -26,11 +26,23 @@ fn read(path: &str) -> Option<String> {
 }
 
 pub(super) fn rebind(settings: &Settings) -> Result<(), String> {
-    let swap = |path: &str, text: Option<&str>| host_files::swap(&settings.state, Path::new(path), text.map(str::as_bytes), 0o600);
+    let swap = |path: &str, text: Option<&str>| {
+        host_files::swap(
+            &settings.state,
+            Path::new(path),
+            text.map(str::as_bytes),
+            0o600,
+        )
+    };
     let ca = format!("{}/ca.crt", settings.certificates_dir);
     // On a control plane, `ca.crt` only changes with the pods that read it.
-    let signer = read(&format!("{}/ca-signing.crt", settings.certificates_dir)).or_else(|| read(&ca));
-    let is_current = |path: &str| read(path).zip(signer.as_ref()).is_some_and(|(own, ca)| is_current(&own, ca));
+    let signer =
+        read(&format!("{}/ca-signing.crt", settings.certificates_dir)).or_else(|| read(&ca));
+    let is_current = |path: &str| {
+        read(path)
+            .zip(signer.as_ref())
+            .is_some_and(|(own, ca)| is_current(&own, ca))
+    };
     if read(SERVING).is_some() && !is_current(SERVING) {
         swap(SERVING, None)?;
     }
@@ -38,19 +50,38 @@ pub(super) fn rebind(settings: &Settings) -> Result<(), String> {
     // The kubeconfig of a control plane is rendered, and has a certificate to start with.
     if read(&MachinePod::ApiServer.manifest()).is_some() {
         let is_needed = is_current(KUBELET_CERTIFICATE) || kubeconfig.contains(KUBELET_CERTIFICATE);
-        return if is_needed { Ok(()) } else { swap(KUBELET_CERTIFICATE, None) };
+        return if is_needed {
+            Ok(())
+        } else {
+            swap(KUBELET_CERTIFICATE, None)
+        };
     }
     let binding = read(binding::PATH).and_then(|text| serde_json::from_str::<Binding>(&text).ok());
     let server = binding.map(|binding| format!("https://{}", binding.server()));
     if let Some(server) = &server {
         // A kubelet is healthy without an API server, so its restart would prove nothing.
         let url = format!("{server}/livez");
-        let curl = ["curl", "-gsS", "-m", "10", "--retry", "5", "--retry-connrefused", "--noproxy", "*", "--cacert", &ca, &url];
+        let curl = [
+            "curl",
+            "-gsS",
+            "-m",
+            "10",
+            "--retry",
+            "5",
+            "--retry-connrefused",
+            "--noproxy",
+            "*",
+            "--cacert",
+            &ca,
+            &url,
+        ];
         host::run(Duration::from_secs(90), &curl)?;
     }
     let bound = |text: &str| {
         let text = with(text, "certificate-authority", "", &ca);
-        server.iter().fold(text, |text, server| with(&text, "server", "", server))
+        server
+            .iter()
+            .fold(text, |text, server| with(&text, "server", "", server))
     };
     if let Some(text) = read(BOOTSTRAP_KUBECONFIG) {
         swap(BOOTSTRAP_KUBECONFIG, Some(&bound(&text)))?;
@@ -58,7 +89,13 @@ pub(super) fn rebind(settings: &Settings) -> Result<(), String> {
     if kubeconfig.is_empty() {
         return Ok(());
     }
-    let client = |suffix: &str, value: &str| ["client-certificate", "client-key"].iter().fold(bound(&kubeconfig), |text, key| with(&text, key, suffix, value));
+    let client = |suffix: &str, value: &str| {
+        ["client-certificate", "client-key"]
+            .iter()
+            .fold(bound(&kubeconfig), |text, key| {
+                with(&text, key, suffix, value)
+            })
+    };
     if !is_current(KUBELET_CERTIFICATE) {
         // A kubelet with an embedded certificate and none in its store works with that, and requests another one at once.
         if let Some(own) = read(KUBELET_CERTIFICATE) {
@@ -67,21 +104,31 @@ pub(super) fn rebind(settings: &Settings) -> Result<(), String> {
         }
         host::restart(false, || Ok(()))?;
         let mut seconds = (0..RENEWAL).inspect(|_| std::thread::sleep(Duration::from_secs(1)));
-        seconds.find(|_| is_current(KUBELET_CERTIFICATE)).ok_or("the kubelet gets no certificate from the new CA; see kubectl get csr")?;
+        seconds
+            .find(|_| is_current(KUBELET_CERTIFICATE))
+            .ok_or("the kubelet gets no certificate from the new CA; see kubectl get csr")?;
     }
     swap(KUBECONFIG, Some(&client("", KUBELET_CERTIFICATE)))
 }
 
 /// Whether the first CA has issued a certificate since it was last extended. None is valid for longer than its CA was then.
 fn is_current(own: &str, ca: &str) -> bool {
-    let (der, now) = (certificates_in_der(own).into_iter().flatten().next(), Clock::system().now());
-    der.is_some_and(|der| is_issued_by(&der, ca.as_bytes())) && valid_since(own.as_bytes(), now) >= valid_since(ca.as_bytes(), now)
+    let (der, now) = (
+        certificates_in_der(own).into_iter().flatten().next(),
+        Clock::system().now(),
+    );
+    der.is_some_and(|der| is_issued_by(&der, ca.as_bytes()))
+        && valid_since(own.as_bytes(), now) >= valid_since(ca.as_bytes(), now)
 }
 
 /// A kubeconfig as the kubelet writes it, with another value for `key`. With the `suffix` `-data`, that is embedded.
 fn with(kubeconfig: &str, key: &str, suffix: &str, value: &str) -> String {
     let line = |line: &str| {
-        let name = line.split_once(": ").unwrap_or_default().0.trim_end_matches("-data");
+        let name = line
+            .split_once(": ")
+            .unwrap_or_default()
+            .0
+            .trim_end_matches("-data");
         match name.trim_start() == key {
             true if key == "server" => format!("{name}: {value}\n"),
             true => format!("{name}{suffix}: {}\n", json!(value)),

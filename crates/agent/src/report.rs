@@ -10,10 +10,11 @@ use jiff::Timestamp;
 
 use super::disk::{place, with_ours};
 use crate::bounds::Bound;
-use crate::domain::sha256_hex;
 use crate::domain::KubeVersion;
-use crate::machine::{keys, MachinePod, 
-    BOOTSTRAP_KUBECONFIG, KUBELET_CERTIFICATE, KUBELET_CONFIG, KUBELET_FILES, ReportedFile, lasting,
+use crate::domain::sha256_hex;
+use crate::machine::{
+    BOOTSTRAP_KUBECONFIG, KUBELET_CERTIFICATE, KUBELET_CONFIG, KUBELET_FILES, MachinePod,
+    ReportedFile, keys, lasting,
 };
 use crate::pki::state::client_certificate;
 use crate::pki::{valid_since, valid_until};
@@ -74,7 +75,9 @@ pub(super) fn api_server_version() -> Option<KubeVersion> {
 /// The steps that the keys of this machine have made.
 pub(super) fn keys() -> keys::Steps {
     let text = fs::read(place(Path::new(keys::PATH))).unwrap_or_default();
-    serde_json::from_slice::<keys::Keys>(&text).unwrap_or_default().steps
+    serde_json::from_slice::<keys::Keys>(&text)
+        .unwrap_or_default()
+        .steps
 }
 
 /// Whether the machine has cgroup v1, and the kubelet's configuration does not accept it.
@@ -97,12 +100,16 @@ pub(super) fn is_kubelet_locked_out(now: Timestamp) -> bool {
     let read = |path: &str| fs::read(place(Path::new(path))).ok();
     let (own, bootstrap) = (read(KUBELET_CERTIFICATE), read(BOOTSTRAP_KUBECONFIG));
     // Without `kubelet.conf`, it has yet to join.
-    let Some(bootstrap) = bootstrap.filter(|_| own.is_some() || read("/etc/kubernetes/kubelet.conf").is_some()) else {
+    let Some(bootstrap) =
+        bootstrap.filter(|_| own.is_some() || read("/etc/kubernetes/kubelet.conf").is_some())
+    else {
         return false;
     };
     let next = client_certificate(&bootstrap);
     let has_next = next.is_some_and(|next| valid_since(&next, now).is_some());
-    own.and_then(|own| valid_until(&own)).is_none_or(|until| until <= now) && !has_next
+    own.and_then(|own| valid_until(&own))
+        .is_none_or(|until| until <= now)
+        && !has_next
 }
 
 /// A file, or the one that a symbolic link leads to.

@@ -36,7 +36,11 @@ pub(super) fn install(state: &Path, new: &Path) -> Result<(), String> {
         let has = version(Path::new(program.path()));
         if !is_ours(*program) {
             left_alone.insert(*program);
-        } else if before.get(program).is_none_or(|it| it.version != release.version) && has != numbers(&release.version) {
+        } else if before
+            .get(program)
+            .is_none_or(|it| it.version != release.version)
+            && has != numbers(&release.version)
+        {
             check_step(*program, has, &release.version)?;
             files.extend(fetch(state, *program, release)?);
         }
@@ -52,19 +56,37 @@ pub(super) fn install(state: &Path, new: &Path) -> Result<(), String> {
 /// Whether the program is where the first boot puts it, and belongs to no package.
 fn is_ours(program: Program) -> bool {
     let path = program.path();
-    let is_packaged = |command: [&str; 2]| host::run(PATIENCE, &[command[0], command[1], path]).is_ok();
-    fs::symlink_metadata(path).is_ok_and(|found| found.is_file()) && ![["dpkg", "-S"], ["rpm", "-qf"]].into_iter().any(is_packaged)
+    let is_packaged =
+        |command: [&str; 2]| host::run(PATIENCE, &[command[0], command[1], path]).is_ok();
+    fs::symlink_metadata(path).is_ok_and(|found| found.is_file())
+        && ![["dpkg", "-S"], ["rpm", "-qf"]]
+            .into_iter()
+            .any(is_packaged)
 }
 
 /// What a program says of itself. CNI plugins use standard error.
 fn version(path: &Path) -> Option<[u32; 3]> {
-    let said = host::run(PATIENCE, &["sh", "-c", r#""$0" --version 2>&1 </dev/null"#, &path.to_string_lossy()]);
-    said.ok()?.lines().next()?.split_whitespace().find_map(numbers)
+    let said = host::run(
+        PATIENCE,
+        &[
+            "sh",
+            "-c",
+            r#""$0" --version 2>&1 </dev/null"#,
+            &path.to_string_lossy(),
+        ],
+    );
+    said.ok()?
+        .lines()
+        .next()?
+        .split_whitespace()
+        .find_map(numbers)
 }
 
 /// containerd only promises to read what the minor release before has stored, or the previous one with long-term support.
 fn check_step(program: Program, has: Option<[u32; 3]>, wanted: &str) -> Result<(), String> {
-    let versions = has.zip(numbers(wanted)).filter(|_| program == Program::Containerd);
+    let versions = has
+        .zip(numbers(wanted))
+        .filter(|_| program == Program::Containerd);
     let Some(([major, minor, patch], [to_major, to_minor, _])) = versions else {
         return Ok(());
     };
@@ -83,40 +105,81 @@ fn check_step(program: Program, has: Option<[u32; 3]>, wanted: &str) -> Result<(
 
 /// Downloads and checks a release. Returns each file with its place. That which tells the version is the last, so that a process
 /// that has died in between does not take the release for installed.
-fn fetch(state: &Path, program: Program, release: &Release) -> Result<Vec<(PathBuf, PathBuf)>, String> {
+fn fetch(
+    state: &Path,
+    program: Program,
+    release: &Release,
+) -> Result<Vec<(PathBuf, PathBuf)>, String> {
     let field = format!("spec.machineConfig.installation.{}", program.field());
     let (folder, place) = (own(state, program.field()), Path::new(program.path()));
-    let (name, failed) = (place.file_name().unwrap_or_default(), |error: std::io::Error| format!("{}: {error}", folder.display()));
-    disk::unless_missing(fs::remove_dir_all(&folder)).and_then(|()| fs::create_dir_all(&folder)).map_err(failed)?;
-    let url = release.url.replace("{architecture}", program::architecture());
-    let (expected, source) = match program::pinned(&field, &release.sha256, program::architecture())? {
-        Some(hash) => (hash.clone(), format!("{field}.sha256")),
-        None => {
-            let list = programs::checksums_url(program.field(), &url);
-            let name = (program == Program::Runc).then(|| format!("runc.{}", program::architecture()));
-            (program::published(&list, &name.unwrap_or_default())?, list)
-        }
-    };
+    let (name, failed) = (
+        place.file_name().unwrap_or_default(),
+        |error: std::io::Error| format!("{}: {error}", folder.display()),
+    );
+    disk::unless_missing(fs::remove_dir_all(&folder))
+        .and_then(|()| fs::create_dir_all(&folder))
+        .map_err(failed)?;
+    let url = release
+        .url
+        .replace("{architecture}", program::architecture());
+    let (expected, source) =
+        match program::pinned(&field, &release.sha256, program::architecture())? {
+            Some(hash) => (hash.clone(), format!("{field}.sha256")),
+            None => {
+                let list = programs::checksums_url(program.field(), &url);
+                let name =
+                    (program == Program::Runc).then(|| format!("runc.{}", program::architecture()));
+                (program::published(&list, &name.unwrap_or_default())?, list)
+            }
+        };
     let (download, mut found) = (folder.join("download"), String::new());
-    program::download(&url, |from| program::receive(from, &mut File::create(&download)?).map(|hash| found = hash))?;
+    program::download(&url, |from| {
+        program::receive(from, &mut File::create(&download)?).map(|hash| found = hash)
+    })?;
     if expected != found {
         return Err(format!("{source} does not match {url}, which has {found}"));
     }
-    let binaries = folder.join(if program == Program::Containerd { "bin" } else { "" });
+    let binaries = folder.join(if program == Program::Containerd {
+        "bin"
+    } else {
+        ""
+    });
     if program == Program::Runc {
         let executable = fs::set_permissions(&download, fs::Permissions::from_mode(0o755));
-        executable.and_then(|()| fs::rename(&download, folder.join(name))).map_err(failed)?;
+        executable
+            .and_then(|()| fs::rename(&download, folder.join(name)))
+            .map_err(failed)?;
     } else {
-        host::run(PATIENCE, &["tar", "-xzf", &download.to_string_lossy(), "-C", &folder.to_string_lossy()])?;
+        host::run(
+            PATIENCE,
+            &[
+                "tar",
+                "-xzf",
+                &download.to_string_lossy(),
+                "-C",
+                &folder.to_string_lossy(),
+            ],
+        )?;
     }
     let says = version(&binaries.join(name));
     if says != numbers(&release.version) {
-        let says = says.map_or("does not run here".to_owned(), |[major, minor, patch]| format!("is {major}.{minor}.{patch}"));
-        return Err(format!("what {url} has {says}, but {field}.version is {}", release.version));
+        let says = says.map_or("does not run here".to_owned(), |[major, minor, patch]| {
+            format!("is {major}.{minor}.{patch}")
+        });
+        return Err(format!(
+            "what {url} has {says}, but {field}.version is {}",
+            release.version
+        ));
     }
     let entries = fs::read_dir(&binaries).map_err(failed)?.flatten();
-    let is_program = |entry: &fs::DirEntry| entry.metadata().is_ok_and(|it| it.is_file() && it.permissions().mode() & 0o100 != 0);
-    let files = entries.filter(is_program).map(|entry| (entry.path(), place.with_file_name(entry.file_name())));
+    let is_program = |entry: &fs::DirEntry| {
+        entry
+            .metadata()
+            .is_ok_and(|it| it.is_file() && it.permissions().mode() & 0o100 != 0)
+    };
+    let files = entries
+        .filter(is_program)
+        .map(|entry| (entry.path(), place.with_file_name(entry.file_name())));
     let mut files: Vec<_> = files.collect();
     files.sort_by_key(|(_, to)| to == place);
     Ok(files)
@@ -125,8 +188,13 @@ fn fetch(state: &Path, program: Program, release: &Release) -> Result<Vec<(PathB
 /// Starts and removes a container of the sandbox image. A containerd that runs proves nothing about its shim or runc.
 pub(super) fn prove() -> Result<(), String> {
     let ctr = |words: &[&str]| host::run(PATIENCE, &[&["ctr", "-n", "k8s.io"], words].concat());
-    let (config, images) = (fs::read_to_string(CONTAINERD_CONFIG).unwrap_or_default(), ctr(&["images", "list", "-q"])?);
-    let named = images.lines().find(|image| config.contains(&format!("'{image}'")));
+    let (config, images) = (
+        fs::read_to_string(CONTAINERD_CONFIG).unwrap_or_default(),
+        ctr(&["images", "list", "-q"])?,
+    );
+    let named = images
+        .lines()
+        .find(|image| config.contains(&format!("'{image}'")));
     let image = named.or(images.lines().find(|image| image.contains("/pause:")));
     let image = image.ok_or("containerd has no sandbox image to try the new programs with")?;
     // A crash may have left one, and a failed start leaves a part.
@@ -137,7 +205,9 @@ pub(super) fn prove() -> Result<(), String> {
     remove();
     let started = ctr(&["run", "--detach", "--null-io", image, TRIAL]);
     remove();
-    started.map(drop).map_err(|why| format!("the new programs start no container: {why}"))
+    started
+        .map(drop)
+        .map_err(|why| format!("the new programs start no container: {why}"))
 }
 
 #[cfg(test)]
@@ -150,7 +220,11 @@ mod tests {
         for (has, wanted) in [("2.2.7", "2.3.4"), ("2.3.5", "2.3.4"), ("1.7.28", "2.3.4")] {
             assert_eq!(step(has, wanted), Ok(()));
         }
-        for (has, wanted, first) in [("2.1.0", "2.3.4", "2.2"), ("1.7.28", "2.4.0", "2.3"), ("1.6.20", "2.3.4", "1.7")] {
+        for (has, wanted, first) in [
+            ("2.1.0", "2.3.4", "2.2"),
+            ("1.7.28", "2.4.0", "2.3"),
+            ("1.6.20", "2.3.4", "1.7"),
+        ] {
             let advice = format!("choose a release of {first} first");
             assert!(step(has, wanted).unwrap_err().ends_with(&advice));
         }

@@ -31,11 +31,13 @@ use crate::machine::member::ROUTE as MEMBER;
 use crate::machine::node::ROUTE as NODE;
 use crate::machine::quota::{QuotaOrder, ROUTE as QUOTA};
 use crate::machine::restore::ROUTE as RESTORE;
-use crate::machine::{AGENT_FOLDER, AGENT_STATE_FOLDER, Change, MIN_FREE_SPACE, MachinePod, MachineReport};
+use crate::machine::{
+    AGENT_FOLDER, AGENT_STATE_FOLDER, Change, MIN_FREE_SPACE, MachinePod, MachineReport,
+};
 use crate::report::TooManyFiles;
 use crate::{
-    change_end, changes, disk, gates, host, listen, member, node, pause, reach, reboot, rejoin, report,
-    restart, restore, runtime, tls, update,
+    change_end, changes, disk, gates, host, listen, member, node, pause, reach, reboot, rejoin,
+    report, restart, restore, runtime, tls, update,
 };
 
 /// Pause before a change that the file system has stopped is tried again.
@@ -412,7 +414,8 @@ async fn post_quota(State(agent): State<Arc<Agent>>, body: Bytes) -> Response {
         let order = order.map_err(|error| ChangeError::Unreadable(error.to_string()))?;
         let manifest = changes::on_disk(&MachinePod::Etcd.manifest());
         let change = manifest.and_then(|manifest| order.change(&manifest));
-        let change = change.ok_or_else(|| ChangeError::Later("the machine has no manifest of etcd".to_owned()))?;
+        let change = change
+            .ok_or_else(|| ChangeError::Later("the machine has no manifest of etcd".to_owned()))?;
         restart::begin(settings, &change, &order.change, now)
     })
     .await
@@ -423,7 +426,11 @@ async fn get_member(State(agent): State<Arc<Agent>>) -> Result<String, (StatusCo
         Some(probe) => gates::answers(&probe).await,
         None => false,
     };
-    as_json(agent.work(move |settings| member::report(settings, is_up)).await)
+    as_json(
+        agent
+            .work(move |settings| member::report(settings, is_up))
+            .await,
+    )
 }
 
 async fn get_restore(State(agent): State<Arc<Agent>>) -> Result<String, (StatusCode, String)> {

@@ -28,7 +28,9 @@ impl Agent {
         // A new agent on trial has no port of its own.
         while self.settings.listen.port() != 0 {
             let copy = self.settings.state.join(PROGRAM);
-            let has_work = [SETTINGS, FORWARDER].iter().any(|path| Path::new(path).exists());
+            let has_work = [SETTINGS, FORWARDER]
+                .iter()
+                .any(|path| Path::new(path).exists());
             if has_work && !(is_copied && runs(&copy)) {
                 let start = move |settings: &Settings| start(settings, is_copied);
                 match Arc::clone(&self).work(start).await {

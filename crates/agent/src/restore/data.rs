@@ -18,8 +18,8 @@ use crate::clock::Clock;
 use crate::domain::untrusted;
 use crate::machine::restore::{RestoreOrder, RestoreTask, Staging};
 use crate::machine::{MIN_FREE_SPACE, MachinePod, etcd_folders, main_image};
-use seedbed_core::versions::image_with_etcdutl;
 use crate::{Settings, disk, host, image, static_pods};
+use seedbed_core::versions::image_with_etcdutl;
 
 const ETCDUTL: &str = "/usr/local/bin/etcdutl";
 /// Seconds after which `etcdutl` is given up.

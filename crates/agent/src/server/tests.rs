@@ -27,10 +27,10 @@ use tower::ServiceExt;
 use super::*;
 use crate::domain::{InitialCluster, NodeName};
 use crate::machine::RestartStep;
-use crate::program;
 use crate::pki::inventory::{OperatorIdentity, operator_client};
 use crate::pki::issue::{issue_control_plane, issue_leaf};
 use crate::pki::{Authority, Ca, CertSpec, ClusterPki, KeyPair, MachinePki, fixture};
+use crate::program;
 use seedbed_core::crd::KeyAlgorithm;
 use seedbed_core::manifests::machine_files;
 

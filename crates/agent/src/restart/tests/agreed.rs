@@ -240,6 +240,11 @@ fn a_manifest_that_is_away_for_a_change_is_no_reason_to_reimage() {
     let machine = Machine::new();
     machine.begin(&[(super::ETCD, "new")], "quota").unwrap();
     crate::restart::next(&machine.settings, false).unwrap();
-    let obstacle = machine.account(&super::spec(&[])).obstacle(Some(true), "reimage");
-    assert_eq!(obstacle.unwrap().message, "its agent is making another change");
+    let obstacle = machine
+        .account(&super::spec(&[]))
+        .obstacle(Some(true), "reimage");
+    assert_eq!(
+        obstacle.unwrap().message,
+        "its agent is making another change"
+    );
 }
