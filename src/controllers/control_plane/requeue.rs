@@ -6,6 +6,7 @@ use seedbed_core::conditions::{UP_TO_DATE, is_true};
 use seedbed_core::crd::{ControlPlaneStatus, RolloutPhase, RolloutStep, RolloutStrategy};
 use seedbed_core::domain::{CaKeyPlacement, ControlPlane};
 use seedbed_core::objects::hold::Hold;
+use seedbed_core::rollout::ANSWER_PERIOD;
 
 use super::addon_rows;
 use super::plan::upgrade::record_of;
@@ -25,7 +26,7 @@ const RECORDED: Duration = Duration::from_millis(200);
 
 /// The longest pause if the reports of agents are this old: a reconcile for an event may have used those of an earlier one.
 pub fn longest(age_of_reports: Duration) -> Duration {
-    SETTLED.max(RESTING.saturating_sub(age_of_reports))
+    RESTING.saturating_sub(age_of_reports.min(ANSWER_PERIOD))
 }
 
 /// Time until the next reconcile. `stable_for` is how long the status has not changed.
@@ -111,7 +112,6 @@ fn calm_pause(control_plane: &ControlPlane) -> Duration {
 #[cfg(test)]
 mod tests {
     use seedbed_core::pki::fixture;
-    use seedbed_core::rollout::ANSWER_PERIOD;
 
     use super::*;
 
@@ -125,10 +125,10 @@ mod tests {
     }
 
     #[test]
-    fn no_report_gets_older_than_a_minute() {
+    fn the_next_reports_are_due_five_seconds_before_their_minute_ends() {
         assert_eq!(longest(Duration::ZERO), RESTING);
         for age in (0..ANSWER_PERIOD.as_secs()).map(Duration::from_secs) {
-            assert!(age + longest(age) < Duration::from_secs(60), "{age:?}");
+            assert_eq!(age + longest(age), Duration::from_secs(55));
         }
     }
 }
