@@ -44,10 +44,10 @@ pub(super) fn file(name: &str, value: &Path) -> String {
 }
 
 /// A program that collects garbage less often. Otherwise, this takes an eighth of the CPU time of an API server. Now an
-/// API server may have 600 MB of its own, not 270.
+/// API server may have 600 MB of its own, not 270. With thousands of control planes, the limit keeps it from taking all memory.
 fn program(folder: &Path, name: &str) -> Command {
     let mut command = Command::new(folder.join(name));
-    command.env("GOGC", "400");
+    command.env("GOGC", "400").env("GOMEMLIMIT", "9GiB");
     command
 }
 
@@ -62,6 +62,8 @@ pub(super) fn etcd(programs: &Programs, data: &Path, client_url: &str, peer_url:
         flag("initial-advertise-peer-urls", peer_url),
         flag("initial-cluster", format!("seed={peer_url}")),
         flag("log-level", "warn"),
+        // For the benchmarks with thousands of control planes.
+        flag("quota-backend-bytes", 8_u64 << 30),
         // Nobody needs this data after a power failure.
         "--unsafe-no-fsync".to_owned(),
     ]);

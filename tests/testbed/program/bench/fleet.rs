@@ -25,7 +25,8 @@ const DASHBOARD: &str = "127.0.0.1:7333";
 
 /// Measures all three with `count` control planes whose statuses the operator has written, while it goes on probing them.
 pub fn measure(stage: &Stage, count: usize, report: &mut Report) -> Result<()> {
-    Fleet::new(stage, count, 1)?.when_ready(stage, async |operator, _, _| {
+    Fleet::new(stage, count, 1)?.when_ready(stage, async |operator, _, _, ready| {
+        ensure!(ready == count, "only {ready} control planes are ready");
         operator.settled(QUIET, 5 * LIMIT).await?;
         let mut timed = |what: &str, goal: Duration, look: &dyn Fn() -> Result<usize>| {
             let took = median_time(look, count).with_context(|| what.to_owned())?;

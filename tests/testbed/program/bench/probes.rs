@@ -30,6 +30,8 @@ const MEMORY_GOAL: f64 = 0.3;
 const MEMBER_GOAL: Duration = Duration::from_secs(21);
 /// The manual promises that an edited file is noticed within a minute.
 const AGENT_GOAL: Duration = Duration::from_secs(60);
+/// A fleet that is too large for the computer never gets ready, and is measured as it is after this time.
+const SETTLING: Duration = Duration::from_secs(600);
 /// All of these are true before anything is measured, or the operator would skip part of its work.
 const CONDITIONS: [&str; 7] = [
     "Ready",
@@ -45,7 +47,13 @@ const CONDITIONS: [&str; 7] = [
 /// leads, and then for as long again.
 pub fn measure(stage: &Stage, fleet: &Fleet, watched: Duration, report: &mut Report) -> Result<()> {
     let count = fleet.control_planes.len();
-    fleet.when_ready(stage, async |operator, members, machines| {
+    fleet.when_ready(stage, async |operator, members, machines, ready| {
+        report.goal(
+            format!("{count} control planes: ready, with all checks passed"),
+            "all",
+            ready.to_string(),
+            ready == count,
+        );
         drop(operator);
         let operator = Operator::start_of(&fleet.release)?;
         let visits = [&members.visits, &*machines.visits];
@@ -98,11 +106,11 @@ impl Fleet {
         })
     }
 
-    /// Does `work` once all are ready and up to date.
+    /// Does `work` once all are ready and up to date, or after [`SETTLING`]. It gets the number of those that are.
     pub fn when_ready(
         &self,
         stage: &Stage,
-        work: impl AsyncFnOnce(Operator, &Members, &Machines) -> Result<()> + Send,
+        work: impl AsyncFnOnce(Operator, &Members, &Machines, usize) -> Result<()> + Send,
     ) -> Result<()> {
         let (operator, count) = (
             Operator::start_of(&self.release)?,
@@ -125,8 +133,16 @@ impl Fleet {
             let (etcd, others) = (Arc::clone(&members).serve(), Arc::clone(&machines).serve());
             let serve = async move { futures::try_join!(etcd, others).map(drop) };
             while_serving(serve, async {
-                seed::wait_for_all::<ControlPlane>(&client, count, &CONDITIONS).await?;
-                work(operator, &members, &machines).await
+                let all_ready = seed::wait_for_all::<ControlPlane>(&client, count, &CONDITIONS);
+                let ready = match tokio::time::timeout(SETTLING, all_ready).await {
+                    Ok(waited) => waited.map(|()| count)?,
+                    Err(_) => {
+                        seed::count_with::<ControlPlane>(&client, &CONDITIONS)
+                            .await?
+                            .0
+                    }
+                };
+                work(operator, &members, &machines, ready).await
             })
             .await
         })

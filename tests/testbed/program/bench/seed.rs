@@ -156,28 +156,36 @@ where
     K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
     K: Clone + Debug + DeserializeOwned + Serialize,
 {
-    let api: Api<K> = Api::all(client.clone());
     let pause = LOOK * u32::try_from(1 + count / 100)?;
-    until_within(
-        &format!("{} of {count}", conditions.join(", ")),
-        LIMIT,
-        async || {
-            tokio::time::sleep(pause).await;
-            let list = serde_json::to_value(api.list(&ListParams::default()).await?.items)?;
-            let objects = list.as_array().context("no list")?;
-            let says = |object: &&Value| {
-                (conditions.iter()).all(|condition| condition_of(object, condition) == Some("True"))
-            };
-            let other = objects.iter().find(|object| !says(object));
-            let other = other.map(|object| {
-                let name = &object["metadata"]["name"];
-                format!(", but not {name}\n{:#}", object["status"])
-            });
-            let done = objects.iter().filter(says).count();
-            let other = other.unwrap_or_default();
-            ensure!(done == count, "true for {done}{other}");
-            Ok(())
-        },
-    )
+    let what = format!("{} of {count}", conditions.join(", "));
+    until_within(&what, LIMIT, async || {
+        tokio::time::sleep(pause).await;
+        let (done, other) = count_with::<K>(client, conditions).await?;
+        ensure!(done == count, "true for {done}{other}");
+        Ok(())
+    })
     .await
+}
+
+/// For how many objects all these `conditions` are true, and the end of a sentence that shows one of the others.
+pub async fn count_with<K>(client: &Client, conditions: &[&str]) -> Result<(usize, String)>
+where
+    K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
+    K: Clone + Debug + DeserializeOwned + Serialize,
+{
+    let api: Api<K> = Api::all(client.clone());
+    let list = serde_json::to_value(api.list(&ListParams::default()).await?.items)?;
+    let objects = list.as_array().context("no list")?;
+    let says = |object: &&Value| {
+        (conditions.iter()).all(|condition| condition_of(object, condition) == Some("True"))
+    };
+    let other = objects.iter().find(|object| !says(object));
+    let other = other.map(|object| {
+        let name = &object["metadata"]["name"];
+        format!(", but not {name}\n{:#}", object["status"])
+    });
+    Ok((
+        objects.iter().filter(says).count(),
+        other.unwrap_or_default(),
+    ))
 }

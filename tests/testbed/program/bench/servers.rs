@@ -31,13 +31,13 @@ pub fn measure(report: &mut Report) -> Result<()> {
         let ratio = by_kubeadm.as_secs_f64() / serving.as_secs_f64();
         report.goal(
             "servers to three ready API servers: kubeadm's time divided by that of seedbed up",
-            "≥ 3",
+            "≥ 3.5",
             format!(
                 "{ratio:.1} (kubeadm {}, Seedbed {})",
                 seconds(by_kubeadm),
                 seconds(serving)
             ),
-            ratio >= 3.0,
+            ratio >= 3.5,
         );
         report.figure("the same, until seedbed up ends", seconds(done));
         let more = done.saturating_sub(bare);

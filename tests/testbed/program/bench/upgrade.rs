@@ -27,7 +27,7 @@ use super::report::{Report, seconds};
 use super::trio::Trio;
 use crate::minimal::VERSION;
 
-const GOAL: f64 = 2.0;
+const GOAL: f64 = 4.0;
 const LIMIT: Duration = Duration::from_secs(3600);
 const NAME: &str = "upgrade";
 
