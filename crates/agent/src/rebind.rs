@@ -59,23 +59,7 @@ pub(super) fn rebind(settings: &Settings) -> Result<(), String> {
     let binding = read(binding::PATH).and_then(|text| serde_json::from_str::<Binding>(&text).ok());
     let server = binding.map(|binding| format!("https://{}", binding.server()));
     if let Some(server) = &server {
-        // A kubelet is healthy without an API server, so its restart would prove nothing.
-        let url = format!("{server}/livez");
-        let curl = [
-            "curl",
-            "-gsS",
-            "-m",
-            "10",
-            "--retry",
-            "5",
-            "--retry-connrefused",
-            "--noproxy",
-            "*",
-            "--cacert",
-            &ca,
-            &url,
-        ];
-        host::run(Duration::from_secs(90), &curl)?;
+        reach_api_server(server, &ca)?;
     }
     let bound = |text: &str| {
         let text = with(text, "certificate-authority", "", &ca);
@@ -109,6 +93,15 @@ pub(super) fn rebind(settings: &Settings) -> Result<(), String> {
             .ok_or("the kubelet gets no certificate from the new CA; see kubectl get csr")?;
     }
     swap(KUBECONFIG, Some(&client("", KUBELET_CERTIFICATE)))
+}
+
+/// A kubelet is healthy without an API server, so its restart would prove nothing.
+fn reach_api_server(server: &str, ca: &str) -> Result<(), String> {
+    let url = format!("{server}/livez");
+    let patience = ["-m", "10", "--retry", "5", "--retry-connrefused"];
+    let target = ["--noproxy", "*", "--cacert", ca, &url];
+    let curl = [&["curl", "-gsS"][..], &patience, &target].concat();
+    host::run(Duration::from_secs(90), &curl).map(drop)
 }
 
 /// Whether the first CA has issued a certificate since it was last extended. None is valid for longer than its CA was then.

@@ -103,6 +103,22 @@ fn check_step(program: Program, has: Option<[u32; 3]>, wanted: &str) -> Result<(
     }
 }
 
+/// The hash that the download from `url` must have, and the field or the list that says so.
+fn checksum(
+    program: Program,
+    release: &Release,
+    field: &str,
+    url: &str,
+) -> Result<(String, String), String> {
+    let architecture = program::architecture();
+    if let Some(hash) = program::pinned(field, &release.sha256, architecture)? {
+        return Ok((hash.clone(), format!("{field}.sha256")));
+    }
+    let list = programs::checksums_url(program.field(), url);
+    let name = (program == Program::Runc).then(|| format!("runc.{architecture}"));
+    Ok((program::published(&list, &name.unwrap_or_default())?, list))
+}
+
 /// Downloads and checks a release. Returns each file with its place. That which tells the version is the last, so that a process
 /// that has died in between does not take the release for installed.
 fn fetch(
@@ -122,16 +138,7 @@ fn fetch(
     let url = release
         .url
         .replace("{architecture}", program::architecture());
-    let (expected, source) =
-        match program::pinned(&field, &release.sha256, program::architecture())? {
-            Some(hash) => (hash.clone(), format!("{field}.sha256")),
-            None => {
-                let list = programs::checksums_url(program.field(), &url);
-                let name =
-                    (program == Program::Runc).then(|| format!("runc.{}", program::architecture()));
-                (program::published(&list, &name.unwrap_or_default())?, list)
-            }
-        };
+    let (expected, source) = checksum(program, release, &field, &url)?;
     let (download, mut found) = (folder.join("download"), String::new());
     program::download(&url, |from| {
         program::receive(from, &mut File::create(&download)?).map(|hash| found = hash)
