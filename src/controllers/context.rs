@@ -4,6 +4,7 @@
 use std::fmt::Debug;
 use std::ops::Deref;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -145,6 +146,8 @@ pub struct ObjectContext<'a, M> {
     shared: &'a Context,
     /// What is remembered of the object between reconciles.
     pub memory: &'a M,
+    /// How long this reconcile has waited for its turn.
+    pub queued: Duration,
     /// The memory that this reconcile has reserved for user-provided data.
     held: Mutex<Option<Taken>>,
 }
@@ -155,6 +158,7 @@ impl<'a, M> ObjectContext<'a, M> {
         Self {
             shared,
             memory,
+            queued: Duration::ZERO,
             held: Mutex::default(),
         }
     }

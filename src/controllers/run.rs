@@ -322,6 +322,7 @@ async fn reconcile<K: Reconciled>(
     driver: Arc<Driver<K>>,
 ) -> Result<Option<Duration>, Error> {
     let context = &driver.context;
+    let requested = context.clock.monotonic();
     let mut permit = driver.limit.next().await;
     if driver.shutdown.is_cancelled() {
         // Hundreds may be waiting. The next leader reconciles every object anyway.
@@ -349,7 +350,8 @@ async fn reconcile<K: Reconciled>(
     // Boxed, so that waiting for a permit does not take the memory of a whole reconcile.
     let uid = object.uid().unwrap_or_default();
     let memory = driver.memories.of(&uid);
-    let object_context = ObjectContext::new(context, &*memory);
+    let mut object_context = ObjectContext::new(context, &*memory);
+    object_context.queued = began.saturating_sub(requested);
     let reconciled = Box::pin(K::reconcile(object, &mut permit, &object_context));
     let result = tokio::time::timeout(K::DEADLINE, reconciled).await;
     context

@@ -27,6 +27,7 @@ use seedbed_core::workload::refusal::Refusal;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::catching_up;
 use super::live::Live;
 use super::pod_check::{self, Verdict};
 use super::published::Published;
@@ -206,7 +207,8 @@ pub async fn look(published: &Published<'_>, live: &Live) -> Checked {
     let is_due = history
         .as_ref()
         .is_none_or(|last| clock.monotonic() >= last.ended + last.pause());
-    if running.is_none() && is_due {
+    let is_put_off = catching_up::puts_off(2 * PERIOD, published.object, published.context);
+    if running.is_none() && is_due && !is_put_off {
         running = start(published, live);
     }
     if let Some(task) = &mut running
@@ -218,7 +220,8 @@ pub async fn look(published: &Published<'_>, live: &Live) -> Checked {
             .map(|round| History::after(history.as_ref(), round, clock.monotonic()));
     }
     let requeue = match &history {
-        _ if running.is_some() => Some(COLLECT),
+        // In a busy operator every round is slow, and early reconciles would make it busier.
+        _ if running.is_some() => Some(COLLECT.max(published.context.queued)),
         // Without probes, a control plane may rest for longer.
         Some(last) if last.pause() == RETRY || last.round.pods.is_running => Some(
             (last.ended + last.pause())

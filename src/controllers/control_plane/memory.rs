@@ -32,6 +32,8 @@ pub struct Memory {
     pub in_order: Expiring<Unchanged<InOrder>>,
     /// Hash of the objects that were in place in the workload cluster.
     pub objects: Expiring<String>,
+    /// Set by the first reconcile: the generation whose periodic work is put off, if any.
+    pub put_off: Expiring<Option<i64>>,
     /// Nothing was left of deleted node pools. The text changes when another one is deleted.
     pub swept: Expiring<String>,
     /// How long the Nodes of deleted pools have been watched.

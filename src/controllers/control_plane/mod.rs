@@ -7,6 +7,7 @@
 mod act;
 mod addon_rows;
 mod addons;
+mod catching_up;
 mod checks;
 mod endpoint;
 mod etcd;
@@ -78,6 +79,7 @@ pub async fn reconcile(
     permit: &mut Permit,
     context: &Context<'_>,
 ) -> Result<Duration, Error> {
+    catching_up::note(&object, context);
     if let Some(hold) = Hold::of(&*object, object.spec.paused) {
         context.memory.kept.forget();
         act::pause_etcd(&object, context).await?;

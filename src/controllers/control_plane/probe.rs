@@ -24,7 +24,7 @@ use super::live::{Live, ready};
 use super::memory::{Context, InOrder, RenderedObjects, Trust};
 use super::published::Published;
 use super::uncordon::uncordon;
-use super::{leaders, leftovers, system_pods};
+use super::{catching_up, leaders, leftovers, system_pods};
 use crate::error::{Error, Stop};
 use crate::{kubelet_signer, self_hosted};
 
@@ -208,6 +208,7 @@ async fn bring_in_place(
     let mut objects_in_place = rendered.is_some_and(|rendered| {
         rendered.inputs == inputs && were_just_in_place(object, &rendered.hash, context)
     });
+    objects_in_place |= catching_up::puts_off(OBJECTS_PERIOD, object, context);
     if !objects_in_place {
         let signing = inputs.1.clone();
         let desired = || workload::desired_objects_signed_by(control_plane, &trust.ca_pem, signing);
