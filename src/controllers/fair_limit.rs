@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio_util::task::AbortOnDropHandle;
 
 /// Objects of one controller that may wait for their machines at the same time. A machine that is switched off costs seconds of
 /// waiting, a connection, and the memory for what was read of its object.
@@ -18,6 +19,33 @@ const MAX_WAITING: usize = 128;
 /// Longest time for which a step yields to high priority.
 const MAX_YIELD: Duration = Duration::from_millis(100);
 
+/// Reconciles that have begun within [`YOUNG`] and have not ended, in all namespaces together.
+const MAX_YOUNG: usize = 64;
+/// A reconcile that takes longer probably waits for a machine, and must not hold up other namespaces.
+const YOUNG: Duration = Duration::from_secs(1);
+
+/// Keeps the controllers of many namespaces from starting all their probes at once. These would time out in a busy operator, and
+/// healthy members would seem to be down.
+#[derive(Clone)]
+pub struct Pace(Arc<Semaphore>);
+
+impl Default for Pace {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(MAX_YOUNG)))
+    }
+}
+
+impl Pace {
+    /// Waits for a place. It is free again once the result is dropped, or after [`YOUNG`].
+    async fn place(&self) -> AbortOnDropHandle<()> {
+        let place = acquire(&self.0).await;
+        AbortOnDropHandle::new(tokio::spawn(async move {
+            tokio::time::sleep(YOUNG).await;
+            drop(place);
+        }))
+    }
+}
+
 /// The limit of one controller.
 pub struct FairLimit {
     /// For the one new object that waits for its permit beside those that return.
@@ -25,6 +53,7 @@ pub struct FairLimit {
     working: Arc<Semaphore>,
     waiting: Arc<Semaphore>,
     priority: Priority,
+    pace: Option<Pace>,
 }
 
 /// Tells reconciles of low priority whether a permit of high priority is held.
@@ -53,6 +82,7 @@ pub struct Permit {
     priority: Priority,
     // None only while waiting for machines.
     held: Option<Held>,
+    place: Option<AbortOnDropHandle<()>>,
 }
 
 /// A permit in use, counted at the gate if its priority is high.
@@ -80,6 +110,15 @@ impl FairLimit {
             entrance: Arc::new(Semaphore::new(1)),
             working: Arc::new(Semaphore::new(usize::from(limit))),
             waiting: Arc::new(Semaphore::new(MAX_WAITING)),
+            pace: None,
+        }
+    }
+
+    /// Takes turns with the other limits that have this `pace`.
+    pub fn at_pace(self, pace: &Pace) -> Self {
+        Self {
+            pace: Some(pace.clone()),
+            ..self
         }
     }
 
@@ -90,8 +129,12 @@ impl FairLimit {
             waiting: Arc::clone(&self.waiting),
             priority: self.priority.clone(),
             held: None,
+            place: None,
         };
         let next = acquire(&self.entrance).await;
+        if let Some(pace) = &self.pace {
+            permit.place = Some(pace.place().await);
+        }
         let working = acquire(&self.working).await;
         drop(next);
         permit.hold(working).await;
@@ -175,6 +218,22 @@ mod tests {
         assert!(timeout(SOON, limit.next()).await.is_err(), "it is back");
         drop(first);
         assert!(timeout(SOON, limit.next()).await.is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn namespaces_share_a_pace_that_silent_machines_hold_for_a_second_at_most() {
+        let pace = Pace::default();
+        let limit =
+            || FairLimit::new(u16::MAX, Priority::High(PriorityGate::default())).at_pace(&pace);
+        let (busy, other, mut running) = (limit(), limit(), Vec::new());
+        for _ in 0..MAX_YOUNG {
+            running.push(busy.next().await);
+        }
+        assert!(timeout(YOUNG / 4, other.next()).await.is_err());
+        running.pop();
+        running.push(timeout(YOUNG / 4, other.next()).await.unwrap());
+        assert!(timeout(YOUNG / 4, other.next()).await.is_err());
+        assert!(timeout(YOUNG, other.next()).await.is_ok());
     }
 
     /// A thousand control planes may be created while their machines are off. The last would be published half a minute later.
