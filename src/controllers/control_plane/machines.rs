@@ -27,13 +27,16 @@ use super::plan::upgrade::of_running_release;
 use super::progress::Next;
 use super::publish::ControlPlaneSecrets;
 use super::published::Published;
-use super::{act, etcd, images, missing_nodes, next_release, probe};
+use super::{act, catching_up, etcd, images, missing_nodes, next_release, probe};
 use crate::error::{Error, Stop};
 use crate::fair_limit::Permit;
 use crate::machines::Source;
 
 /// The pause after an agent has ended a change. A hostile one may say so at each reconcile.
 const AFTER_CHANGE: Duration = Duration::from_millis(200);
+
+/// An operator that is catching up looks at served certificates within this time.
+const HANDSHAKES_PUT_OFF: Duration = Duration::from_secs(600);
 
 /// Probes the machines, except right after the first publication of their configs: none can have booted yet, and the status
 /// should report the configs without delay.
@@ -85,7 +88,15 @@ pub async fn probe_machines(
             ..probed?
         };
         let (group, servers) = (published.group(&live), published.servers());
-        let served = driver.served_certificates(&group, &servers).await;
+        // A machine that lacks files is about to serve other certificates.
+        let mut accounts = live.answers.agents.values().flatten();
+        let served = if catching_up::puts_off(HANDSHAKES_PUT_OFF, object, context)
+            && accounts.all(|account| account.lacking.is_empty())
+        {
+            driver.recorded_certificates(&group, &servers).await
+        } else {
+            driver.served_certificates(&group, &servers).await
+        };
         // A copy of the keys may be from the first day, and be taken back while no API server is ready.
         let kept = status.and_then(|status| status.kept.as_ref());
         if live.api_version.is_none() && kept.is_some_and(|kept| kept.taken_back.is_some()) {

@@ -150,6 +150,26 @@ impl<K: Resource<DynamicType = ()> + Sync> Driver<'_, K> {
             questions.extend(question);
             others.extend(ports);
         }
+        self.expiries(group, questions, others).await
+    }
+
+    /// What the status says of the same certificates. Asks no machine.
+    pub async fn recorded_certificates(
+        &self,
+        group: &MachineGroup<'_>,
+        servers: &Servers<'_>,
+    ) -> ServedCertificates {
+        let machines = group.machines.iter();
+        let recorded = machines.flat_map(|machine| recorded_ports(group, machine, servers));
+        self.expiries(group, Vec::new(), recorded.collect()).await
+    }
+
+    async fn expiries(
+        &self,
+        group: &MachineGroup<'_>,
+        questions: Vec<Question<'_>>,
+        others: Vec<Port<'_>>,
+    ) -> ServedCertificates {
         let kind = match group.role {
             Role::ControlPlane => "ControlPlane",
             Role::Etcd => "EtcdCluster",
@@ -158,6 +178,27 @@ impl<K: Resource<DynamicType = ()> + Sync> Driver<'_, K> {
         let (of, kept) = ((kind, self.object), &self.memory.served);
         served::expiries(of, questions, others, kept, self.context).await
     }
+}
+
+/// All ports of a machine with what its row says of them. Without an installation, none is asked.
+fn recorded_ports<'a>(
+    group: &MachineGroup<'_>,
+    machine: &GroupMachine<'a>,
+    servers: &Servers<'a>,
+) -> Vec<Port<'a>> {
+    let (question, others) = ports(group, machine, servers);
+    let awaited = question.into_iter().flat_map(|question| question.ports);
+    let awaited = awaited.map(|(server, at, _)| (server, at));
+    let others = others.into_iter().map(|port| (port.server, port.at));
+    let recorded = awaited.chain(others).map(|(server, at)| Port {
+        machine: machine.name,
+        server,
+        at,
+        ca_pem: None,
+        installation: None,
+        told: told(machine.recorded_certificates, server),
+    });
+    recorded.collect()
 }
 
 /// The ports of a machine that the next reload waits for, and all others.
@@ -342,6 +383,21 @@ mod tests {
             ..listed
         };
         assert_eq!(asked(&joined), expected(true));
+
+        let with_etcd = Servers {
+            etcd_ca: Some("a CA"),
+            ..Servers::default()
+        };
+        let recorded = recorded_ports(&group, &joined, &with_etcd).into_iter();
+        let recorded = recorded.map(|port| {
+            (
+                port.at.port,
+                port.installation.is_some(),
+                port.told.is_some(),
+            )
+        });
+        let expected = [2379, 2380, 10_250, 10_270].map(|port| (port, false, port == 10_250));
+        assert_eq!(Vec::from_iter(recorded), expected);
     }
 
     /// As much as is read of an answer, or more.
