@@ -88,11 +88,7 @@ pub async fn probe_machines(
             ..probed?
         };
         let (group, servers) = (published.group(&live), published.servers());
-        // A machine that lacks files is about to serve other certificates.
-        let mut accounts = live.answers.agents.values().flatten();
-        let served = if catching_up::puts_off(HANDSHAKES_PUT_OFF, object, context)
-            && accounts.all(|account| account.lacking.is_empty())
-        {
+        let served = if puts_off_handshakes(published, &live) {
             driver.recorded_certificates(&group, &servers).await
         } else {
             driver.served_certificates(&group, &servers).await
@@ -120,6 +116,13 @@ pub async fn probe_machines(
         Ok::<_, Error>(live)
     };
     permit.while_waiting(Box::pin(probed)).await
+}
+
+fn puts_off_handshakes(published: &Published<'_>, live: &Live) -> bool {
+    // A machine that lacks files is about to serve other certificates.
+    let mut accounts = live.answers.agents.values().flatten();
+    catching_up::puts_off(HANDSHAKES_PUT_OFF, published.object, published.context)
+        && accounts.all(|account| account.lacking.is_empty())
 }
 
 /// Lets machines go that leave, and changes the next one. Also returns what is left of an upgrade. `None`: the marks on machine
