@@ -1,6 +1,7 @@
 //! Clusters that an earlier Seedbed or kubeadm has made, mostly with the previous minor release of Kubernetes.
 
 mod endpoint;
+mod last_chart;
 mod last_release;
 mod upgrade;
 
@@ -27,6 +28,7 @@ const OF_AN_EARLIER_SEEDBED: Steps = steps![
     endpoint::node_local_endpoint,
 ];
 const OF_THE_LAST_RELEASE: Steps = steps![last_release::new_seedbed];
+const OF_THE_LAST_CHART: Steps = steps![last_chart::new_chart];
 const NOT_YET_UPGRADED: Steps = steps![last_release::restore_by_new_seedbed];
 const OF_KUBEADM: Steps = steps![adopted::upgrade_after_adoption];
 
@@ -46,6 +48,9 @@ fn journey() {
         (OF_THE_LAST_RELEASE, |steps| {
             on_servers(4, "10.0.0.10", |site| steps.run(|step| step(site)))
         }),
+        (OF_THE_LAST_CHART, |steps| {
+            on_servers(4, "10.0.0.10", |site| steps.run(|step| step(site)))
+        }),
         (NOT_YET_UPGRADED, |steps| {
             on_servers(4, "10.0.0.10", |site| steps.run(|step| step(site)))
         }),
@@ -57,11 +62,21 @@ fn journey() {
     ]);
 }
 
-/// Gives the laptop the build of a format as `./earlier`, and the servers the Flannel that it names.
+/// Gives the laptop the build of a format as `./earlier` and `./earlier-chart`, and the servers the Flannel that it names.
 fn bring_earlier(site: &Site, format: &str) -> Result<()> {
     let mut build = Command::new(checkout().join("tests/formats/build.sh"));
-    let earlier = format!("{}/seedbed", progress::output(build.arg(format))?.trim());
-    fs::copy(earlier, site.servers.laptop.file("/root/earlier"))?;
+    let folder = progress::output(build.arg(format))?;
+    for (from, to) in [
+        ("seedbed", "/root/earlier"),
+        ("chart", "/root/earlier-chart"),
+    ] {
+        let from = format!("{}/{from}", folder.trim());
+        let to = site.servers.laptop.file(to);
+        progress::output(Command::new("cp").args(["-rL", &from]).arg(to))?;
+    }
+    if format == last_release::LAST_FORMAT {
+        return Ok(());
+    }
     let mut servers = site.servers.servers.iter();
     servers.try_for_each(|server| OLD_FLANNEL.write(&server.file("/srv/flannel.tar")))
 }

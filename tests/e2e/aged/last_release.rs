@@ -1,4 +1,4 @@
-//! The README's cluster, as 0.2.0 has made it, is upgraded as the manual says, or by a restore.
+//! Clusters of the last releases are upgraded as the manual says, or by a restore.
 
 use anyhow::{Result, ensure};
 use testbed::wait::block_until;
@@ -16,10 +16,13 @@ const KEPT: &str = "set -eo pipefail
     kubectl get pods -o jsonpath={..containerID}
     kubectl -n kube-system get pods -l 'component in (etcd, kube-apiserver)' -o jsonpath={..containerID}";
 
+pub const LAST_FORMAT: &str = "5";
+
 const RESTORE: &str = "seedbed restore -f cluster.yaml --backup before --yes";
 
+/// The README's cluster, as 0.3.0 has made it.
 pub fn new_seedbed(site: &Site) -> Result<()> {
-    found(site)?;
+    found(site, LAST_FORMAT)?;
     let kept = || anyhow::Ok([members(site)?, site.run(KEPT)?]);
     let before = kept()?;
     // No clients of the API: the virtual IP moves with the new build, which resets their connections once.
@@ -37,16 +40,16 @@ pub fn new_seedbed(site: &Site) -> Result<()> {
     is_healthy(site)
 }
 
-/// The laptop has the new CLI, and the cluster needs a restore before it was upgraded.
+/// The laptop has the new CLI, and a cluster of 0.2.0 needs a restore before it was upgraded.
 pub fn restore_by_new_seedbed(site: &Site) -> Result<()> {
-    found(site)?;
+    found(site, "4")?;
     site.run(RESTORE)?;
     has_new_agents(site)?;
     is_healthy(site)
 }
 
-fn found(site: &Site) -> Result<()> {
-    super::bring_earlier(site, "4")?;
+fn found(site: &Site, format: &str) -> Result<()> {
+    super::bring_earlier(site, format)?;
     let init = init_with_a_worker()?.replacen("seedbed", "./earlier", 1);
     site.run(&format!("{init} && ./earlier up -f cluster.yaml"))?;
     start_application(site)?;

@@ -1,0 +1,102 @@
+//! A separate seed with the last release's chart is upgraded with Helm, as the manual says.
+
+use anyhow::{Result, ensure};
+use testbed::agent;
+use testbed::wait::block_until;
+
+use super::last_release::LAST_FORMAT;
+use crate::site::Site;
+use crate::stage::{MACHINES_LIMIT, tell};
+use crate::workloads::{application_works, start_application, without_failed_calls};
+
+/// Keys, members, Nodes, and the containers of the control plane and the application.
+const KEPT: &str = "set -eo pipefail
+    kubectl get nodes -o jsonpath={..metadata.uid}
+    kubectl get pods -o jsonpath={..containerID}
+    kubectl -n kube-system get pods -l 'component in (etcd, kube-apiserver)' -o jsonpath={..containerID}
+    export KUBECONFIG=seed.seedbed/kubeconfig
+    kubectl -n clusters get secrets prod-{ca,etcd,proxy,agent,sa,encryption} prod-server-{1,2,3}-certs -o jsonpath={..data} | sha256sum
+    kubectl -n clusters get etcdclusters.seedbed.dev prod -o jsonpath={.status.members[*].id}";
+
+const IDENTITY: &str = "--identity .config/seedbed/identity.txt";
+
+pub fn new_chart(site: &Site) -> Result<()> {
+    found(site)?;
+    site.run("kubectl create configmap before")?;
+    in_seed(site, "./earlier backup now prod -n clusters")?;
+    let backup =
+        "kubectl -n clusters get controlplanes.seedbed.dev prod -o jsonpath={.status.backup.last}";
+    let backup = in_seed(site, backup)?;
+    site.run("kubectl create configmap after")?;
+
+    let before = site.run(KEPT)?;
+    without_failed_calls(site, || upgrade(site))?;
+    let after = site.run(KEPT)?;
+    ensure!(after == before, "{before} is now {after}");
+
+    let restore = format!("seedbed restore prod -n clusters --backup {backup} {IDENTITY} --yes");
+    tell("aged", &in_seed(site, &restore)?);
+    is_healthy(site)?;
+    site.run("kubectl get configmap before")?;
+    site.refuses("kubectl get configmap after", &["NotFound"])?;
+    application_works(site)
+}
+
+/// Server 4 is the seed, and the others run a cluster with an application.
+fn found(site: &Site) -> Result<()> {
+    super::bring_earlier(site, LAST_FORMAT)?;
+    in_seed(
+        site,
+        "./earlier init ubuntu@10.0.0.14 --name seed --without metrics-server >seed.yaml; fit-to-testbed seed.yaml
+         ./earlier up -f seed.yaml
+         helm upgrade --install seedbed ./earlier-chart -n seedbed-system -f seed.seedbed/values.yaml --wait
+         ./earlier init ubuntu@10.0.0.{11,12,13} --virtual-ip 10.0.0.10 >cluster.yaml; fit-to-testbed cluster.yaml
+         kubectl apply -f cluster.yaml
+         kubectl -n clusters wait controlplanes.seedbed.dev/prod --for=condition=MachineConfigsPublished --timeout=5m
+         ./earlier deliver prod -n clusters --yes
+         kubectl -n clusters wait controlplanes.seedbed.dev/prod --for=condition=Ready --timeout=10m
+         mkdir -p prod.seedbed; ./earlier kubeconfig prod -n clusters >prod.seedbed/kubeconfig",
+    )?;
+    start_application(site)
+}
+
+fn upgrade(site: &Site) -> Result<()> {
+    // In place of a registry.
+    for server in &site.servers.servers {
+        agent::bring_image(site.state, server)?;
+    }
+    let (repository, tag) = agent::IMAGE.split_once(':').unwrap_or_default();
+    let output = in_seed(
+        site,
+        &format!(
+            "kubectl -n clusters get controlplanes.seedbed.dev,etcdclusters.seedbed.dev,nodepools.seedbed.dev -o yaml | seedbed diff -f -
+             helm upgrade seedbed charts/seedbed -n seedbed-system --reset-then-reuse-values --wait \\
+                 --set image.repository={repository} --set-string image.tag={tag}"
+        ),
+    )?;
+    tell("aged", &output);
+    block_until("today's agents", 2 * MACHINES_LIMIT, || {
+        let versions =
+            "kubectl -n clusters get controlplanes.seedbed.dev -o jsonpath={..agent.version}";
+        let versions = in_seed(site, versions)?;
+        let wanted = [env!("CARGO_PKG_VERSION"); 4].join(" ");
+        ensure!(versions == wanted, "{versions}");
+        in_seed(site, "seedbed plan prod -n clusters")
+    })?;
+    is_healthy(site)
+}
+
+fn is_healthy(site: &Site) -> Result<()> {
+    block_until("a healthy cluster", MACHINES_LIMIT, || {
+        let status = "kubectl -n clusters get controlplanes.seedbed.dev prod -o 'jsonpath={.status.health} {.status.etcdMembers}{.status.findings}'";
+        let status = in_seed(site, status)?;
+        ensure!(status == "Healthy 3/3", "{status}");
+        Ok(())
+    })
+}
+
+fn in_seed(site: &Site, script: &str) -> Result<String> {
+    site.run(&format!(
+        "set -eo pipefail; export KUBECONFIG=seed.seedbed/kubeconfig\n{script}"
+    ))
+}
