@@ -70,6 +70,23 @@ pub(crate) async fn serve(
     validity: Duration,
     made: Timestamp,
 ) -> HostPort {
+    let tls = acceptor(ca, dns_names, ip_addresses, validity, made);
+    let (listener, server) = listen().await;
+    tokio::spawn(async move {
+        while let Ok((connection, _)) = listener.accept().await {
+            drop(tls.accept(connection).await);
+        }
+    });
+    server
+}
+
+pub(crate) fn acceptor(
+    ca: &KeyPair,
+    dns_names: Vec<String>,
+    ip_addresses: Vec<IpAddr>,
+    validity: Duration,
+    made: Timestamp,
+) -> TlsAcceptor {
     let spec = CertSpec {
         signer: Ca::Cluster,
         subject: Subject {
@@ -91,14 +108,7 @@ pub(crate) async fn serve(
         .with_client_cert_verifier(clients.build().unwrap())
         .with_single_cert(vec![certificate], key)
         .unwrap();
-    let tls = TlsAcceptor::from(Arc::new(config));
-    let (listener, server) = listen().await;
-    tokio::spawn(async move {
-        while let Ok((connection, _)) = listener.accept().await {
-            drop(tls.accept(connection).await);
-        }
-    });
-    server
+    TlsAcceptor::from(Arc::new(config))
 }
 
 /// A socket at a free port of localhost, and its address.

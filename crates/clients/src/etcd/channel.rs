@@ -1,20 +1,27 @@
 //! The transport to an etcd member, with a size limit on each answer. A compromised machine could send a megabyte of empty
 //! members, each of which takes a hundred times as much memory.
 
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use etcd_client::{Certificate, Channel, Identity, TlsOptions};
+use etcd_client::Channel;
 use futures::future::BoxFuture;
-use http::{Request, Response};
+use http::{Request, Response, Uri};
 use http_body_util::Limited;
+use hyper_util::rt::TokioIo;
+use rustls::ClientConfig;
+use rustls::pki_types::ServerName;
 use seedbed_core::bounds::Bound;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
 use tonic::body::Body;
 use tonic::transport::{self, Endpoint};
 use tower::util::BoxCloneSyncService;
-use tower::{BoxError, Service};
+use tower::{BoxError, Service, service_fn};
 
-use super::credentials::{CONNECT_TIMEOUT, EtcdCredentials};
+use super::credentials::CONNECT_TIMEOUT;
 
 /// Has no size limit: a snapshot is as large as the database, and is read in parts.
 const SNAPSHOT: &str = "/etcdserverpb.Maintenance/Snapshot";
@@ -25,20 +32,27 @@ const SNAPSHOT: &str = "/etcdserverpb.Maintenance/Snapshot";
 /// etcd-client's own channel balances even a single endpoint, with queues that take more memory than the connection.
 pub(super) fn open(
     url: &str,
-    credentials: &EtcdCredentials,
+    tls: Arc<ClientConfig>,
     deadline: Duration,
-) -> Result<Channel, transport::Error> {
-    let tls = TlsOptions::new()
-        .ca_certificate(Certificate::from_pem(&credentials.ca_pem))
-        .identity(Identity::from_pem(
-            &credentials.certificate_pem,
-            credentials.key_pem.as_str(),
-        ));
-    let channel = Endpoint::from_shared(url.to_owned())?
-        .tls_config(tls)?
-        .connect_timeout(CONNECT_TIMEOUT)
+) -> Result<Channel, BoxError> {
+    let origin: Uri = url.parse()?;
+    let address = origin.authority().ok_or("the URL has no host")?.clone();
+    let name = ServerName::try_from(address.host().trim_matches(['[', ']']).to_owned())?;
+    // With `https`, tonic insists on TLS settings of its own.
+    let endpoint = Endpoint::from_shared(format!("http://{address}"))?.origin(origin);
+    let connect = service_fn(move |_: Uri| {
+        let (tls, address, name) = (Arc::clone(&tls), address.clone(), name.clone());
+        async move {
+            let connection = TcpStream::connect(address.as_str());
+            let connection = timeout(CONNECT_TIMEOUT, connection).await??;
+            connection.set_nodelay(true)?;
+            let secured = TlsConnector::from(tls).connect(name, connection);
+            Ok::<_, BoxError>(TokioIo::new(secured.await?))
+        }
+    });
+    let channel = endpoint
         .timeout(deadline)
-        .connect_lazy();
+        .connect_with_connector_lazy(connect);
     let bounded = BoxCloneSyncService::new(BoundedAnswers(channel));
     Ok(Channel::Custom(bounded))
 }

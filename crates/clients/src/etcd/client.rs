@@ -4,7 +4,7 @@ mod maintenance;
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::io::ErrorKind;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,6 +12,7 @@ use etcd_client::{
     AlarmType, Channel, Client, DeleteOptions, GetOptions, MemberAddOptions, ResponseHeader,
 };
 use futures::stream::BoxStream;
+use rustls::ClientConfig;
 use seedbed_core::bounds::Bound;
 use seedbed_core::domain::{Access, AccessCall, AccessQuestion, ClusterId, MemberId, untrusted};
 use seedbed_core::membership::{Answer, ListedMember};
@@ -20,7 +21,7 @@ use tokio::net::TcpStream;
 use super::alarm;
 use super::api::{Asked, EtcdApi, MemberEndpoint, Space};
 use super::credentials::{CONNECT_TIMEOUT, EtcdCredentials};
-use super::error::EtcdError;
+use super::error::{EtcdError, EtcdErrorClass};
 use super::snapshot::{Verified, Verifier};
 use super::{access, channel, metrics};
 use crate::dialer::Tunnels;
@@ -45,6 +46,8 @@ const SNAPSHOT_TIMEOUT: Duration = Bound::SnapshotMilliseconds.time();
 /// The clients of one cluster's members.
 pub struct EtcdClients {
     credentials: EtcdCredentials,
+    /// Or why the credentials cannot be used.
+    tls: Result<Arc<ClientConfig>, String>,
     may_change: Fence,
     /// Not their clients, which take kilobytes each and are as cheap to make as to clone. `None`: closed while it worked.
     channels: Mutex<HashMap<MemberEndpoint, Option<Channel>>>,
@@ -59,6 +62,7 @@ impl EtcdClients {
     /// Creates clients without connecting yet. `may_change` is called right before every change.
     pub fn new(credentials: EtcdCredentials, may_change: Fence) -> Self {
         Self {
+            tls: credentials.tls().map_err(|error| error.to_string()),
             credentials,
             may_change,
             channels: Mutex::default(),
@@ -111,8 +115,14 @@ impl EtcdClients {
     }
 
     fn open(&self, member: &MemberEndpoint, deadline: Duration) -> Result<Channel, EtcdError> {
-        channel::open(&self.route(member).client_url, &self.credentials, deadline)
-            .map_err(|error| EtcdError::call(&member.client_url, &error.into()))
+        let (url, tls) = (self.route(member).client_url, self.tls.clone());
+        let opened = tls
+            .and_then(|tls| channel::open(&url, tls, deadline).map_err(|error| error.to_string()));
+        opened.map_err(|message| EtcdError::Call {
+            endpoint: member.client_url.clone(),
+            class: EtcdErrorClass::Retry,
+            message,
+        })
     }
 
     /// Checks that something listens there. A member that was silent last time gets less time to respond.

@@ -4,13 +4,20 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use etcd_client::Channel;
 use http_body_util::{BodyExt as _, Full};
+use rustls::HandshakeKind;
+use seedbed_core::crd::KeyAlgorithm;
 use seedbed_core::domain::Keyspace;
+use seedbed_core::pki::issue::{issue_ca, issue_leaf};
+use seedbed_core::pki::{Ca, CertSpec, KeyPair, Subject, Usage};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpSocket;
 use tokio::time::Instant;
 use tonic::body::Body;
 use zeroize::Zeroizing;
 
 use super::*;
+use crate::fixture::{acceptor, listen};
+use crate::runtime::clock::Clock;
 
 /// A listener with a full backlog: further connections get no response, as from a machine that is switched off.
 fn deaf() -> (tokio::net::TcpListener, Vec<BlockingStream>, SocketAddr) {
@@ -66,7 +73,7 @@ async fn without_the_lease_nothing_is_changed() {
     let server = tokio::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
             let mut byte = [0];
-            if let Ok(1) = tokio::io::AsyncReadExt::read(&mut stream, &mut byte).await {
+            if let Ok(1) = stream.read(&mut byte).await {
                 count.fetch_add(1, Ordering::SeqCst);
             }
         }
@@ -166,6 +173,64 @@ async fn a_closed_connection_is_freed_and_its_port_is_not_tried_again() {
         matches!(failed, Err(EtcdError::Unreachable { .. })),
         "{failed:?}"
     );
+}
+
+#[tokio::test]
+async fn only_members_of_the_ca_are_trusted_and_a_later_connection_resumes_its_session() {
+    let (day, now) = (Duration::from_secs(24 * 3600), Clock::system().now());
+    let [ca, other] =
+        [(); 2].map(|()| issue_ca(Ca::Etcd, KeyAlgorithm::EcdsaP256, day, now).unwrap());
+    let spec = CertSpec {
+        signer: Ca::Etcd,
+        subject: Subject {
+            common_name: "operator".to_owned(),
+            organization: None,
+        },
+        dns_names: Vec::new(),
+        ip_addresses: Vec::new(),
+        usages: vec![Usage::ClientAuth],
+    };
+    let own = issue_leaf(&spec, &ca, KeyAlgorithm::EcdsaP256, day, now).unwrap();
+    let trusting = |ca: &KeyPair| {
+        let credentials = EtcdCredentials {
+            ca_pem: ca.certificate_pem.clone(),
+            certificate_pem: own.certificate_pem.clone(),
+            key_pem: own.key_pem.clone(),
+            namespace: String::new(),
+        };
+        EtcdClients::new(credentials, Arc::new(|| false))
+    };
+    let (listener, at) = listen().await;
+    let tls = acceptor(&ca, Vec::new(), vec![at.host.parse().unwrap()], day, now);
+    let (handshakes, mut kinds) = tokio::sync::mpsc::unbounded_channel();
+    let server = tokio::spawn(async move {
+        while let Ok((connection, _)) = listener.accept().await {
+            if let Ok(mut stream) = tls.accept(connection).await {
+                handshakes
+                    .send(stream.get_ref().1.handshake_kind())
+                    .unwrap();
+                // A reset would lose the tickets.
+                drop(stream.shutdown().await);
+                tokio::spawn(async move { stream.read_to_end(&mut Vec::new()).await });
+            }
+        }
+    });
+    let member = MemberEndpoint {
+        client_url: format!("https://{at}"),
+    };
+    let refused = trusting(&other)
+        .probe(&member)
+        .await
+        .unwrap_err()
+        .to_string();
+    assert!(refused.contains("invalid peer certificate"), "{refused}");
+    let clients = trusting(&ca);
+    for _ in 0..2 {
+        clients.probe(&member).await.unwrap_err();
+    }
+    server.abort();
+    assert_eq!(kinds.try_recv(), Ok(Some(HandshakeKind::Full)));
+    assert_eq!(kinds.try_recv(), Ok(Some(HandshakeKind::Resumed)));
 }
 
 /// Time is virtual: it jumps to the next deadline when nothing else can run.
