@@ -24,10 +24,10 @@ pub fn note(object: &ControlPlane, context: &Context<'_>) {
 /// Whether work with this `period` still waits. It does not if the spec has changed, or if anything is wrong.
 pub fn puts_off(period: Duration, object: &ControlPlane, context: &Context<'_>) -> bool {
     let (put_off, now) = (&context.memory.put_off, context.clock.monotonic());
-    let generation = put_off
-        .unless_due(now, period, object)
-        .and_then(|generation| *generation);
-    generation.is_some_and(|generation| ready_generation(object) == Some(generation))
+    let generation = put_off.get(now, Duration::MAX).and_then(|noted| *noted);
+    generation.is_some()
+        && generation == ready_generation(object)
+        && put_off.unless_due(now, period, object).is_some()
 }
 
 /// The current generation, if the status says that it is ready.

@@ -87,12 +87,9 @@ pub async fn probe_machines(
             answers,
             ..probed?
         };
-        let (group, servers) = (published.group(&live), published.servers());
-        let served = if puts_off_handshakes(published, &live) {
-            driver.recorded_certificates(&group, &servers).await
-        } else {
-            driver.served_certificates(&group, &servers).await
-        };
+        let (group, mut servers) = (published.group(&live), published.servers());
+        servers.are_put_off = puts_off_handshakes(published, &live);
+        let served = driver.served_certificates(&group, &servers).await;
         // A copy of the keys may be from the first day, and be taken back while no API server is ready.
         let kept = status.and_then(|status| status.kept.as_ref());
         if live.api_version.is_none() && kept.is_some_and(|kept| kept.taken_back.is_some()) {

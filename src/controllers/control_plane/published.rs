@@ -67,6 +67,7 @@ impl Published<'_> {
             cluster_ca: Some(&self.found.trust.ca_pem),
             etcd_ca: self.found.etcd_ca_pem.as_deref(),
             exposed: exposed.map(|(_, server, port)| (server, port)).collect(),
+            are_put_off: false,
         }
     }
 }

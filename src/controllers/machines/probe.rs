@@ -38,6 +38,8 @@ pub struct Servers<'a> {
     pub etcd_ca: Option<&'a str>,
     /// Further servers that can be reached from outside, with their ports.
     pub exposed: Vec<(TlsServer, u16)>,
+    /// No server is asked, and what the status says of its certificate stands.
+    pub are_put_off: bool,
 }
 
 impl MachineMemory {
@@ -150,26 +152,6 @@ impl<K: Resource<DynamicType = ()> + Sync> Driver<'_, K> {
             questions.extend(question);
             others.extend(ports);
         }
-        self.expiries(group, questions, others).await
-    }
-
-    /// What the status says of the same certificates. Asks no machine.
-    pub async fn recorded_certificates(
-        &self,
-        group: &MachineGroup<'_>,
-        servers: &Servers<'_>,
-    ) -> ServedCertificates {
-        let machines = group.machines.iter();
-        let recorded = machines.flat_map(|machine| recorded_ports(group, machine, servers));
-        self.expiries(group, Vec::new(), recorded.collect()).await
-    }
-
-    async fn expiries(
-        &self,
-        group: &MachineGroup<'_>,
-        questions: Vec<Question<'_>>,
-        others: Vec<Port<'_>>,
-    ) -> ServedCertificates {
         let kind = match group.role {
             Role::ControlPlane => "ControlPlane",
             Role::Etcd => "EtcdCluster",
@@ -178,27 +160,6 @@ impl<K: Resource<DynamicType = ()> + Sync> Driver<'_, K> {
         let (of, kept) = ((kind, self.object), &self.memory.served);
         served::expiries(of, questions, others, kept, self.context).await
     }
-}
-
-/// All ports of a machine with what its row says of them. Without an installation, none is asked.
-fn recorded_ports<'a>(
-    group: &MachineGroup<'_>,
-    machine: &GroupMachine<'a>,
-    servers: &Servers<'a>,
-) -> Vec<Port<'a>> {
-    let (question, others) = ports(group, machine, servers);
-    let awaited = question.into_iter().flat_map(|question| question.ports);
-    let awaited = awaited.map(|(server, at, _)| (server, at));
-    let others = others.into_iter().map(|port| (port.server, port.at));
-    let recorded = awaited.chain(others).map(|(server, at)| Port {
-        machine: machine.name,
-        server,
-        at,
-        ca_pem: None,
-        installation: None,
-        told: told(machine.recorded_certificates, server),
-    });
-    recorded.collect()
 }
 
 /// The ports of a machine that the next reload waits for, and all others.
@@ -237,7 +198,7 @@ fn ports<'a>(
         Role::Worker => false,
     };
     let mut question = None;
-    if is_awaited {
+    if is_awaited && !servers.are_put_off {
         let api_server = machine.api_server;
         let serves = api_server.map_or(machine.has_joined(), |server| server.serves_certificate);
         let asked = issued.filter(|_| serves);
@@ -255,7 +216,8 @@ fn ports<'a>(
     }
     let others = others.into_iter().map(|(server, port, ca_pem)| {
         let is_up = server != TlsServer::Agent || machine.account().is_some();
-        let installation = installation.filter(|_| is_up && machine.has_joined());
+        let is_asked = is_up && machine.has_joined() && !servers.are_put_off;
+        let installation = installation.filter(|_| is_asked);
         Port {
             machine: machine.name,
             server,
@@ -384,19 +346,21 @@ mod tests {
         };
         assert_eq!(asked(&joined), expected(true));
 
-        let with_etcd = Servers {
+        let put_off = Servers {
             etcd_ca: Some("a CA"),
+            are_put_off: true,
             ..Servers::default()
         };
-        let recorded = recorded_ports(&group, &joined, &with_etcd).into_iter();
-        let recorded = recorded.map(|port| {
+        let (question, recorded) = ports(&group, &joined, &put_off);
+        assert!(question.is_none());
+        let recorded = recorded.into_iter().map(|port| {
             (
                 port.at.port,
                 port.installation.is_some(),
                 port.told.is_some(),
             )
         });
-        let expected = [2379, 2380, 10_250, 10_270].map(|port| (port, false, port == 10_250));
+        let expected = [10_250, 10_270, 2379, 2380].map(|port| (port, false, port == 10_250));
         assert_eq!(Vec::from_iter(recorded), expected);
     }
 
