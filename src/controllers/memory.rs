@@ -99,10 +99,7 @@ impl<T> Expiring<T> {
         cycle: Duration,
         object: &impl ResourceExt,
     ) -> Option<Arc<T>> {
-        let hash = Sha256::digest(object.uid().unwrap_or_default());
-        let offset = cycle * u32::from(u16::from_be_bytes([hash[0], hash[1]])) / (1 << u16::BITS);
-        let since_due = (now + offset).as_nanos() % cycle.as_nanos().max(1);
-        self.get(now, Duration::from_nanos_u128(since_due + 1))
+        self.get(now, since_due(now, cycle, object) + Duration::from_nanos(1))
     }
 
     /// How old the value is; zero without one.
@@ -122,6 +119,13 @@ impl<T> Expiring<T> {
     pub fn forget(&self) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }
+}
+
+/// How long ago work with this `cycle` was last due. The times of many objects are spread evenly over the cycle.
+pub fn since_due(now: Duration, cycle: Duration, object: &impl ResourceExt) -> Duration {
+    let hash = Sha256::digest(object.uid().unwrap_or_default());
+    let offset = cycle * u32::from(u16::from_be_bytes([hash[0], hash[1]])) / (1 << u16::BITS);
+    Duration::from_nanos_u128((now + offset).as_nanos() % cycle.as_nanos().max(1))
 }
 
 /// After this time without a reconcile, an object counts as unwatched. Longer than a reconcile and the

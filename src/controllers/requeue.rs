@@ -3,7 +3,10 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use kube::ResourceExt;
 use seedbed_core::domain::{Problem, ProblemReason};
+
+use crate::memory::since_due;
 
 /// Longest pause.
 const LONGEST: Duration = Duration::from_secs(30);
@@ -15,6 +18,9 @@ const PART: u32 = 10;
 const MISSING: Duration = Duration::from_secs(10);
 /// Requeue time for other problems that only a person can solve.
 const STALLED: Duration = Duration::from_secs(60);
+
+/// Too many objects are due together if one waits this long for its turn.
+const CROWDED: Duration = Duration::from_millis(100);
 
 /// When the status of an object last changed, by the monotonic clock.
 #[derive(Default)]
@@ -51,6 +57,20 @@ pub fn pause(shortest: Duration, stable_for: Duration) -> Duration {
     shortest.max(LONGEST.min(stable_for / PART))
 }
 
+/// The pause of an object that is due once per `period`. If it was `queued` behind many others, it moves to a time of its own.
+/// Otherwise they would all be due together again, and everything else would wait for them.
+pub fn spread(
+    period: Duration,
+    queued: Duration,
+    now: Duration,
+    object: &impl ResourceExt,
+) -> Duration {
+    if queued < CROWDED {
+        return period;
+    }
+    period.saturating_sub(since_due(now, period, object))
+}
+
 /// The pause while only a person can help.
 pub fn requeue_stalled(problems: &[Problem]) -> Duration {
     let missing = |problem: &Problem| problem.reason == ProblemReason::MissingInput;
@@ -63,10 +83,37 @@ pub fn requeue_stalled(problems: &[Problem]) -> Duration {
 
 #[cfg(test)]
 mod tests {
+    use seedbed_core::crd::EtcdCluster;
+    use serde_json::json;
+
     use super::*;
+    use crate::minimal;
 
     const fn seconds(count: u64) -> Duration {
         Duration::from_secs(count)
+    }
+
+    #[test]
+    fn objects_that_were_due_together_spread_over_their_period_and_keep_their_times() {
+        let (period, now) = (seconds(15), seconds(100));
+        let mut due_in_each_second = [0; 15];
+        for uid in 0..1_500 {
+            let metadata = json!({"metadata": {"uid": uid.to_string()}});
+            let object: EtcdCluster = minimal::etcd_cluster(metadata);
+            assert_eq!(spread(period, Duration::ZERO, now, &object), period);
+            let pause = spread(period, CROWDED, now, &object);
+            due_in_each_second[usize::try_from(pause.as_secs().min(14)).unwrap()] += 1;
+            let late = seconds(2);
+            assert_eq!(
+                spread(period, late, now + pause + late, &object),
+                seconds(13)
+            );
+        }
+        let is_even = |count| (60..140).contains(count);
+        assert!(
+            due_in_each_second.iter().all(is_even),
+            "{due_in_each_second:?}"
+        );
     }
 
     #[test]

@@ -52,10 +52,11 @@ use self::machines::Machines;
 use self::memory::Context;
 use self::observed::Observed;
 use self::plan::rollout::pause;
-use self::plan::{BackupWrite, Members, Plan};
+use self::plan::{BackupWrite, Members, Plan, STEADY};
 use super::error::Error;
 use super::kept;
 use super::reclaim;
+use super::requeue::spread;
 use super::verdict;
 use super::write_status::{Fence, write_status};
 use crate::fair_limit::Permit;
@@ -186,6 +187,9 @@ fn conclude(
     // Three idle connections take more memory than all else of a control plane.
     if let Some(etcd) = context.etcd().filter(|_| pause >= LONG_PAUSE) {
         etcd.close_connections();
+    }
+    if pause == STEADY {
+        return spread(pause, context.queued, context.clock.monotonic(), stored);
     }
     pause
 }

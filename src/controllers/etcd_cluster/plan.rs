@@ -109,7 +109,7 @@ impl Plan {
 }
 
 /// Requeue time of a healthy cluster.
-const STEADY: Duration = Duration::from_secs(15);
+pub const STEADY: Duration = Duration::from_secs(15);
 /// Requeue time while members are starting, and right after a change.
 const STARTING: Duration = Duration::from_secs(1);
 /// Requeue time when a timer is about to end.
