@@ -15,8 +15,8 @@ use seedbed_clients::kube_ext::call::CallError;
 use seedbed_clients::workload::checks::{dry_run, explain_refusal, renewal};
 use seedbed_clients::workload::{Readiness, readyz};
 use seedbed_core::conditions::{
-    CONTROLLERS_RUNNING, Conditions, ENDPOINT_REACHABLE, PODS_WORKING, Reason, State,
-    WRITES_ACCEPTED,
+    CONTROLLERS_RUNNING, Conditions, ENDPOINT_REACHABLE, PODS_WORKING, READY, Reason, State,
+    UP_TO_DATE, WRITES_ACCEPTED, is_true,
 };
 use seedbed_core::crd::{ControlPlaneStatus, FailingWebhook, NodeFault};
 use seedbed_core::domain::{HostPort, rfc3339};
@@ -52,7 +52,7 @@ const RETRY: Duration = Duration::from_secs(5);
 const CONFIRMATION: Duration = Duration::from_secs(20);
 /// How long a reconcile waits for a round. A later one gets the result of a slower round.
 const GLANCE: Duration = Duration::from_millis(300);
-/// When that later one comes.
+/// When that later one comes. An idle control plane waits this long for the round instead, which saves a whole reconcile.
 const COLLECT: Duration = Duration::from_secs(2);
 /// A leader renews its Lease every two seconds.
 const RENEWED: SignedDuration = SignedDuration::from_secs(10);
@@ -211,8 +211,11 @@ pub async fn look(published: &Published<'_>, live: &Live) -> Checked {
     if running.is_none() && is_due && !is_put_off {
         running = start(published, live);
     }
+    let is_idle = published.object.status.as_ref().is_some_and(|status| {
+        is_true(&status.conditions, READY) && is_true(&status.conditions, UP_TO_DATE)
+    });
     if let Some(task) = &mut running
-        && let Ok(ended) = timeout(GLANCE, task).await
+        && let Ok(ended) = timeout(if is_idle { COLLECT } else { GLANCE }, task).await
     {
         running = None;
         history = ended
