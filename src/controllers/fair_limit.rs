@@ -46,6 +46,18 @@ impl Pace {
     }
 }
 
+/// Bounds how many reconciles of all namespaces together have begun, and have yet to ask their machines. With fifty busy
+/// namespaces, each reconcile would otherwise get so little of the seed that it passes its deadline.
+#[derive(Clone)]
+pub struct Beginnings(Arc<Semaphore>);
+
+impl Beginnings {
+    /// A namespace with this `limit` takes at most a quarter.
+    pub fn new(limit: u16) -> Self {
+        Self(Arc::new(Semaphore::new(4 * usize::from(limit))))
+    }
+}
+
 /// The limit of one controller.
 pub struct FairLimit {
     /// For the one new object that waits for its permit beside those that return.
@@ -54,6 +66,7 @@ pub struct FairLimit {
     waiting: Arc<Semaphore>,
     priority: Priority,
     pace: Option<Pace>,
+    beginnings: Option<Beginnings>,
 }
 
 /// Tells reconciles of low priority whether a permit of high priority is held.
@@ -83,6 +96,7 @@ pub struct Permit {
     // None only while waiting for machines.
     held: Option<Held>,
     place: Option<AbortOnDropHandle<()>>,
+    beginning: Option<OwnedSemaphorePermit>,
 }
 
 /// A permit in use, counted at the gate if its priority is high.
@@ -111,6 +125,7 @@ impl FairLimit {
             working: Arc::new(Semaphore::new(usize::from(limit))),
             waiting: Arc::new(Semaphore::new(MAX_WAITING)),
             pace: None,
+            beginnings: None,
         }
     }
 
@@ -118,6 +133,14 @@ impl FairLimit {
     pub fn at_pace(self, pace: &Pace) -> Self {
         Self {
             pace: Some(pace.clone()),
+            ..self
+        }
+    }
+
+    /// Shares these `beginnings` with the limits of other namespaces.
+    pub fn sharing(self, beginnings: &Beginnings) -> Self {
+        Self {
+            beginnings: Some(beginnings.clone()),
             ..self
         }
     }
@@ -130,12 +153,16 @@ impl FairLimit {
             priority: self.priority.clone(),
             held: None,
             place: None,
+            beginning: None,
         };
         let next = acquire(&self.entrance).await;
         if let Some(pace) = &self.pace {
             permit.place = Some(pace.place().await);
         }
         let working = acquire(&self.working).await;
+        if let Some(Beginnings(beginnings)) = &self.beginnings {
+            permit.beginning = acquire(beginnings).await;
+        }
         drop(next);
         permit.hold(working).await;
         permit
@@ -149,6 +176,7 @@ impl Permit {
     /// pools, which keep their Secrets in memory while they wait. Control planes let go of theirs, and new ones must not be
     /// held up by hundreds whose machines are off.
     pub async fn while_waiting<T>(&mut self, answer: impl Future<Output = T>) -> T {
+        self.beginning = None;
         if matches!(self.priority, Priority::High(_)) {
             self.held = None;
         }
@@ -234,6 +262,21 @@ mod tests {
         running.push(timeout(YOUNG / 4, other.next()).await.unwrap());
         assert!(timeout(YOUNG / 4, other.next()).await.is_err());
         assert!(timeout(YOUNG, other.next()).await.is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn four_busy_namespaces_hold_up_a_fifth_until_one_asks_its_machines() {
+        let beginnings = Beginnings::new(1);
+        let limit =
+            || FairLimit::new(1, Priority::High(PriorityGate::default())).sharing(&beginnings);
+        let mut running = Vec::new();
+        for _ in 0..4 {
+            running.push(timeout(SOON, limit().next()).await.unwrap());
+        }
+        assert!(timeout(SOON, limit().next()).await.is_err());
+        let fifth = running[0].while_waiting(async { timeout(SOON, limit().next()).await });
+        let fifth = timeout(2 * SOON, fifth).await;
+        assert!(fifth.expect("the first returns without a wait").is_ok());
     }
 
     /// A thousand control planes may be created while their machines are off. The last would be published half a minute later.

@@ -32,7 +32,7 @@ use super::memory::{Known, Memories};
 use super::triggers::{self, Triggers, of_control_planes, of_etcd_clusters, of_node_pools};
 use super::watches::{changed, every, stored, watched};
 use super::{control_plane, etcd_cluster, etcd_restore, node_pool, unreadable};
-use crate::fair_limit::{FairLimit, Pace, Permit, Priority, PriorityGate};
+use crate::fair_limit::{Beginnings, FairLimit, Pace, Permit, Priority, PriorityGate};
 
 /// How long a controller pauses after polling its reconciles, per reconcile that runs or waits for its permit.
 const PAUSE_PER_RECONCILE: Duration = Duration::from_micros(50);
@@ -161,10 +161,11 @@ pub async fn run(
     // A thousand node pools may be due together. They get fewer permits, and yield to control planes.
     let first = PriorityGate::default();
     let early = || FairLimit::new(concurrency, Priority::High(first.clone()));
-    let pace = Pace::default();
+    let (pace, beginnings) = (Pace::default(), Beginnings::new(concurrency));
     for namespace in namespaces {
         let (context, stop) = (&context, &shutdown);
-        running.spawn(drive(of_control_planes, context, namespace, early(), stop));
+        let shared = early().sharing(&beginnings);
+        running.spawn(drive(of_control_planes, context, namespace, shared, stop));
         let paced = early().at_pace(&pace);
         running.spawn(drive(of_etcd_clusters, context, namespace, paced, stop));
         running.spawn(drive(
