@@ -81,6 +81,6 @@ pub(super) async fn up(context: &Context, args: Up, out: &mut impl Write) -> Res
     Box::pin(up::up(&site, &request)).await?;
     match run {
         Run::Dry => show("All checks have passed. Nothing was changed.\n"),
-        Run::Real => show(&site.state.summary(site.name())),
+        Run::Real => show(&site.state.take_summary(site.name())),
     }
 }

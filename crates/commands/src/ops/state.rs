@@ -323,8 +323,8 @@ impl State {
         self.write(FIRST_DAY, b"")
     }
 
-    /// What `up` tells the user at the end.
-    pub(crate) fn summary(&self, name: &str) -> String {
+    /// What `up` tells the user at the end. The first day's advice is given only once.
+    pub(crate) fn take_summary(&self, name: &str) -> String {
         match fs::remove_file(self.file(FIRST_DAY)) {
             Ok(()) => self.first_advice(name),
             Err(_) => format!("{name} is ready.\n"),
