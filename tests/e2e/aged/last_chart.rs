@@ -23,10 +23,12 @@ const IDENTITY: &str = "--identity .config/seedbed/identity.txt";
 pub fn new_chart(site: &Site) -> Result<()> {
     found(site)?;
     site.run("kubectl create configmap before")?;
-    in_seed(site, "./earlier backup now prod -n clusters")?;
-    let backup =
-        "kubectl -n clusters get controlplanes.seedbed.dev prod -o jsonpath={.status.backup.last}";
-    let backup = in_seed(site, backup)?;
+    // The ControlPlane's status may still name an earlier backup.
+    let backup = in_seed(
+        site,
+        r"./earlier backup now prod -n clusters 2>&1 | grep -Po 'Backup \K\S+(?= is stored)'",
+    )?;
+    let backup = backup.trim();
     site.run("kubectl create configmap after")?;
 
     let before = site.run(KEPT)?;
