@@ -104,7 +104,7 @@ fn remount(machine: &Machine, command: &str) -> Result<()> {
 
 /// Kills the agent of a machine, and waits for the next one.
 pub fn kill(machine: &Machine) -> Result<()> {
-    let process = || machine.exec(&["pgrep", "--exact", "seedbed"]);
+    let process = || machine.exec(&["pgrep", "--full", "^[^ ]*seedbed agent "]);
     let before = process()?;
     machine.shell_output(&format!("kill -KILL {before}"))?;
     block_until("the next agent", LIMIT, || {

@@ -196,7 +196,7 @@ fn check_opens_no_seed(
 }
 
 fn check_memory(machine: &Machine) -> Result<()> {
-    let status = "cat /proc/$(pgrep --exact seedbed)/status";
+    let status = "cat /proc/$(pgrep --full '^[^ ]*seedbed agent ')/status";
     let status = machine.exec(&["sh", "-c", status])?;
     let line = status
         .lines()

@@ -33,7 +33,8 @@ pub fn measure(stage: &Stage, report: &mut Report) -> Result<()> {
 
     let (took, seen) = roll_out(&trio, &mut object, "30")?;
     tell(took, &seen, report);
-    let agent = trio.machines[0].shell_output("cat /proc/$(pgrep --exact seedbed)/status")?;
+    let agent =
+        trio.machines[0].shell_output("cat /proc/$(pgrep --full '^[^ ]*seedbed agent ')/status")?;
     let memory = mebibytes(kibibytes(&agent, "VmRSS:")?);
     report.goal(
         "resident memory of an agent afterwards",
