@@ -87,8 +87,8 @@ pub async fn probe_machines(
             answers,
             ..probed?
         };
-        let (group, mut servers) = (published.group(&live), published.servers());
-        servers.are_put_off = puts_off_handshakes(published, &live);
+        let group = published.group(&live);
+        let servers = published.servers(puts_off_handshakes(published, &live));
         let served = driver.served_certificates(&group, &servers).await;
         // A copy of the keys may be from the first day, and be taken back while no API server is ready.
         let kept = status.and_then(|status| status.kept.as_ref());

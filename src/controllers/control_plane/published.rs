@@ -52,7 +52,7 @@ impl Published<'_> {
         (self.found.agents.as_ref()?).client_at(at, &control_plane.namespace, self.context)
     }
 
-    pub fn servers(&self) -> Servers<'_> {
+    pub fn servers(&self, are_put_off: bool) -> Servers<'_> {
         let spec = &self.resolved.control_plane;
         let components = [
             (
@@ -67,7 +67,7 @@ impl Published<'_> {
             cluster_ca: Some(&self.found.trust.ca_pem),
             etcd_ca: self.found.etcd_ca_pem.as_deref(),
             exposed: exposed.map(|(_, server, port)| (server, port)).collect(),
-            are_put_off: false,
+            are_put_off,
         }
     }
 }
