@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
 use seedbed::machine::{AGENT_STATE_FOLDER as NOTES, MachinePod};
+use testbed::agent;
 use testbed::machine::Machine;
 use testbed::wait::block_until;
 
@@ -104,11 +105,10 @@ fn remount(machine: &Machine, command: &str) -> Result<()> {
 
 /// Kills the agent of a machine, and waits for the next one.
 pub fn kill(machine: &Machine) -> Result<()> {
-    let process = || machine.exec(&["pgrep", "--full", "^[^ ]*seedbed agent "]);
-    let before = process()?;
+    let before = agent::process(machine)?;
     machine.shell_output(&format!("kill -KILL {before}"))?;
     block_until("the next agent", LIMIT, || {
-        let now = process()?;
+        let now = agent::process(machine)?;
         ensure!(now != before, "it has not ended");
         Ok(())
     })

@@ -196,8 +196,7 @@ fn check_opens_no_seed(
 }
 
 fn check_memory(machine: &Machine) -> Result<()> {
-    let status = "cat /proc/$(pgrep --full '^[^ ]*seedbed agent ')/status";
-    let status = machine.exec(&["sh", "-c", status])?;
+    let status = agent::process_status(machine)?;
     let line = status
         .lines()
         .find_map(|line| line.strip_prefix("RssAnon:"));

@@ -1,4 +1,4 @@
-//! The image of the agents on machines.
+//! The agents on machines: their image and their process.
 
 use std::fs;
 use std::path::Path;
@@ -18,6 +18,17 @@ pub const IMAGE: &str = "seedbed.dev/testbed/seedbed:1";
 /// `spec.agent` for machines with the image from [`bring_image`].
 pub fn enabled() -> Value {
     json!({"enabled": true, "image": IMAGE})
+}
+
+/// The ID of the agent's process. The name would not do: other processes of a machine run the same program.
+pub fn process(machine: &Machine) -> Result<u32> {
+    let found = machine.exec(&["pgrep", "--full", "^[^ ]*seedbed agent "])?;
+    Ok(found.trim().parse()?)
+}
+
+/// What the kernel says about the agent's process, such as its memory.
+pub fn process_status(machine: &Machine) -> Result<String> {
+    machine.exec(&["cat", &format!("/proc/{}/status", process(machine)?)])
 }
 
 /// Imports the agent's image on a machine, so that no registry is needed.

@@ -9,7 +9,7 @@ use testbed::clients::{EVERYTHING, Load, Seen};
 use testbed::progress::{Progress, say};
 use testbed::stage::Stage;
 use testbed::wait::{self, block_until};
-use testbed::{example, loadbalancer};
+use testbed::{agent, example, loadbalancer};
 
 use super::operator::{Operator, kibibytes};
 use super::report::{Report, mebibytes, millis, seconds};
@@ -33,9 +33,8 @@ pub fn measure(stage: &Stage, report: &mut Report) -> Result<()> {
 
     let (took, seen) = roll_out(&trio, &mut object, "30")?;
     tell(took, &seen, report);
-    let agent =
-        trio.machines[0].shell_output("cat /proc/$(pgrep --full '^[^ ]*seedbed agent ')/status")?;
-    let memory = mebibytes(kibibytes(&agent, "VmRSS:")?);
+    let status = agent::process_status(&trio.machines[0])?;
+    let memory = mebibytes(kibibytes(&status, "VmRSS:")?);
     report.goal(
         "resident memory of an agent afterwards",
         format!("< {AGENT_GOAL_MIB} MiB"),
