@@ -4,19 +4,13 @@ use anyhow::{Result, ensure};
 use testbed::agent;
 use testbed::wait::block_until;
 
-use super::last_release::LAST_FORMAT;
+use super::last_release::{KEYS, LAST_FORMAT, RUNNING, wait_for_new_agents};
 use crate::site::Site;
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads::{application_works, start_application, without_failed_calls};
 
-/// Keys, members, Nodes, and the containers of the control plane and the application.
-const KEPT: &str = "set -eo pipefail
-    kubectl get nodes -o jsonpath={..metadata.uid}
-    kubectl get pods -o jsonpath={..containerID}
-    kubectl -n kube-system get pods -l 'component in (etcd, kube-apiserver)' -o jsonpath={..containerID}
-    export KUBECONFIG=seed.seedbed/kubeconfig
-    kubectl -n clusters get secrets prod-{ca,etcd,proxy,agent,sa,encryption} prod-server-{1,2,3}-certs -o jsonpath={..data} | sha256sum
-    kubectl -n clusters get etcdclusters.seedbed.dev prod -o jsonpath={.status.members[*].id}";
+const MEMBERS: &str =
+    "kubectl -n clusters get etcdclusters.seedbed.dev prod -o jsonpath={.status.members[*].id}";
 
 const IDENTITY: &str = "--identity .config/seedbed/identity.txt";
 
@@ -31,10 +25,14 @@ pub fn new_chart(site: &Site) -> Result<()> {
     let backup = backup.trim();
     site.run("kubectl create configmap after")?;
 
-    let before = site.run(KEPT)?;
+    let kept = || {
+        let running = site.run(&format!("set -e\n{RUNNING}"))?;
+        anyhow::Ok([running, in_seed(site, &format!("{KEYS}\n{MEMBERS}"))?])
+    };
+    let before = kept()?;
     without_failed_calls(site, || upgrade(site))?;
-    let after = site.run(KEPT)?;
-    ensure!(after == before, "{before} is now {after}");
+    let after = kept()?;
+    ensure!(after == before, "{before:?} is now {after:?}");
 
     let restore = format!("seedbed restore prod -n clusters --backup {backup} {IDENTITY} --yes");
     tell("aged", &in_seed(site, &restore)?);
@@ -77,14 +75,10 @@ fn upgrade(site: &Site) -> Result<()> {
         ),
     )?;
     tell("aged", &output);
-    block_until("today's agents", 2 * MACHINES_LIMIT, || {
-        let versions =
-            "kubectl -n clusters get controlplanes.seedbed.dev -o jsonpath={..agent.version}";
-        let versions = in_seed(site, versions)?;
-        let wanted = [env!("CARGO_PKG_VERSION"); 4].join(" ");
-        ensure!(versions == wanted, "{versions}");
-        in_seed(site, "seedbed plan prod -n clusters")
-    })?;
+    wait_for_new_agents(
+        |script| in_seed(site, script),
+        "seedbed plan prod -n clusters",
+    )?;
     is_healthy(site)
 }
 

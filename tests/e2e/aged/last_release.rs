@@ -9,10 +9,10 @@ use crate::workloads::{
     init_with_a_worker, is_healthy, members, start_application, without_failed_calls,
 };
 
-/// Keys, Nodes, and the containers of the control plane and the application.
-const KEPT: &str = "set -eo pipefail
-    kubectl -n clusters get secrets prod-{ca,etcd,proxy,agent,sa,encryption} prod-server-{1,2,3}-certs -o jsonpath={..data} | sha256sum
-    kubectl get nodes -o jsonpath={..metadata.uid}
+/// What an upgrade of Seedbed keeps in the seed.
+pub const KEYS: &str = "kubectl -n clusters get secrets prod-{ca,etcd,proxy,agent,sa,encryption} prod-server-{1,2,3}-certs -o jsonpath={..data} | sha256sum";
+/// What it keeps in the cluster: Nodes, and the containers of the control plane and the application.
+pub const RUNNING: &str = "kubectl get nodes -o jsonpath={..metadata.uid}
     kubectl get pods -o jsonpath={..containerID}
     kubectl -n kube-system get pods -l 'component in (etcd, kube-apiserver)' -o jsonpath={..containerID}";
 
@@ -23,7 +23,8 @@ const RESTORE: &str = "seedbed restore -f cluster.yaml --backup before --yes";
 /// The README's cluster, as 0.3.0 has made it.
 pub fn new_seedbed(site: &Site) -> Result<()> {
     found(site, LAST_FORMAT)?;
-    let kept = || anyhow::Ok([members(site)?, site.run(KEPT)?]);
+    let script = format!("set -eo pipefail\n{KEYS}\n{RUNNING}");
+    let kept = || anyhow::Ok([members(site)?, site.run(&script)?]);
     let before = kept()?;
     // No clients of the API: the virtual IP moves with the new build, which resets their connections once.
     without_failed_calls(site, || {
@@ -57,14 +58,19 @@ fn found(site: &Site, format: &str) -> Result<()> {
 }
 
 fn has_new_agents(site: &Site) -> Result<()> {
+    wait_for_new_agents(|script| site.run(script), PLANS)
+}
+
+/// Waits for four agents of today's version, and for `plans` to find nothing left to do.
+pub fn wait_for_new_agents(in_seed: impl Fn(&str) -> Result<String>, plans: &str) -> Result<()> {
     block_until("today's agents", 2 * MACHINES_LIMIT, || {
-        let versions = site.run(
+        let versions = in_seed(
             "kubectl -n clusters get controlplanes.seedbed.dev,nodepools.seedbed.dev -o jsonpath={..agent.version}",
         )?;
         ensure!(
             versions == [env!("CARGO_PKG_VERSION"); 4].join(" "),
             "{versions}"
         );
-        site.run(PLANS).map(drop)
+        in_seed(plans).map(drop)
     })
 }
