@@ -101,8 +101,10 @@ pub enum Benchmark {
     Backup,
     /// Restoring 100 MiB from a backup, and from the last of three machines.
     Restore,
-    /// `seedbed restore -f` with 100 MiB, and its memory with 1 GiB.
+    /// `seedbed restore -f` with 100 MiB.
     Rescue,
+    /// The memory of `seedbed restore -f` with 1 GiB.
+    RescueMemory,
     /// `seedbed up` with a worker, and what an application notices of a dead server.
     Workloads,
     /// A new argument and a rotation of all keys, with an application running.
@@ -214,6 +216,9 @@ fn measure_clusters(arguments: &Arguments, report: &mut Report) -> Result<()> {
     }
     if arguments.includes(Benchmark::Rescue) {
         rescue::measure(report)?;
+    }
+    if arguments.includes(Benchmark::RescueMemory) {
+        rescue::measure_memory(report)?;
     }
     if arguments.includes(Benchmark::Workloads) {
         workloads::measure(report)?;

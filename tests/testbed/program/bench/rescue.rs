@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use testbed::machine::Machine;
+use testbed::progress::say;
 use testbed::servers::Servers;
 
 use super::report::{Report, mebibytes, seconds};
@@ -16,35 +17,40 @@ use super::servers::{found, on_servers, run};
 pub fn measure(report: &mut Report) -> Result<()> {
     on_servers(3, |_, servers| {
         found(servers, "")?;
-        for (from, size) in [(0, 100), (100, 1024)] {
-            fs::write(
-                servers.laptop.file("/root/data.json"),
-                config_maps(from..size),
-            )?;
-            run(
-                servers,
-                "kubectl create --validate=false -f data.json && seedbed backup now",
-            )?;
-            let done = restore(servers, "--backup latest")?;
-            report.figure(
-                format!("memory of restore -f with a backup of {size} MiB"),
-                format!("{:.0} MiB", mebibytes(done.memory_kib)),
-            );
-            if from == 0 {
-                done.tell("a backup", report);
-                servers.servers[..2]
-                    .iter()
-                    .try_for_each(Machine::power_off)?;
-                restore(servers, "--lost server-1 --lost server-2")?.tell("a survivor", report);
-                servers.servers[..2].iter().try_for_each(Machine::boot)?;
-                run(
-                    servers,
-                    "kubectl -n clusters wait controlplanes.seedbed.dev/prod --for=jsonpath={.status.etcdMembers}=3/3 --timeout=10m",
-                )?;
-            }
-        }
+        restore_backup(servers, 100, report)?.tell("a backup", report);
+        servers.servers[..2]
+            .iter()
+            .try_for_each(Machine::power_off)?;
+        restore(servers, "--lost server-1 --lost server-2")?.tell("a survivor", report);
         Ok(())
     })
+}
+
+/// With one server, because three test machines with this much data need more than 24 GiB.
+pub fn measure_memory(report: &mut Report) -> Result<()> {
+    on_servers(1, |_, servers| {
+        let found = "seedbed init ubuntu@10.0.0.11 --without metrics-server >cluster.yaml \
+                     && fit-to-testbed cluster.yaml && seedbed up -f cluster.yaml";
+        run(servers, found)?;
+        restore_backup(servers, 1024, report).map(drop)
+    })
+}
+
+fn restore_backup(servers: &Servers, size_mib: u64, report: &mut Report) -> Result<Restored> {
+    fs::write(
+        servers.laptop.file("/root/data.json"),
+        config_maps(0..size_mib),
+    )?;
+    run(
+        servers,
+        "kubectl create --validate=false -f data.json && seedbed backup now",
+    )?;
+    let done = restore(servers, "--backup latest")?;
+    report.figure(
+        format!("memory of restore -f with a backup of {size_mib} MiB"),
+        format!("{:.0} MiB", mebibytes(done.memory_kib)),
+    );
+    Ok(done)
 }
 
 struct Restored {
@@ -74,7 +80,7 @@ fn restore(servers: &Servers, arguments: &str) -> Result<Restored> {
     let began = Instant::now();
     let script = format!(
         "cd; seedbed restore -f cluster.yaml --yes {arguments} 2>&1 & \
-         while peak=$(grep VmHWM /proc/$!/status); do echo $peak >peak; sleep 0.2; done; wait $!"
+         while peak=$(grep -s VmHWM /proc/$!/status); do echo $peak >peak; sleep 0.2; done; wait $!"
     );
     let mut child = servers
         .laptop
@@ -83,7 +89,8 @@ fn restore(servers: &Servers, arguments: &str) -> Result<Restored> {
         .spawn()?;
     let mut lines = BufReader::new(child.stdout.take().context("no pipe")?)
         .lines()
-        .map_while(Result::ok);
+        .map_while(Result::ok)
+        .inspect(|line| say(line));
     let mut until = |text: &str| {
         lines
             .find(|line| line.contains(text))
