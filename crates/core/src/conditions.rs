@@ -214,8 +214,6 @@ reasons! {
     RollingOut
     /// A change reaches the next machine when a maintenance window opens.
     AwaitingWindow
-    /// A change reaches machines once the cluster in `rollout.follows` has run it, and has stayed healthy.
-    AwaitingLeader
     /// A change reaches no machine until you approve its plan. The message has the command.
     AwaitingApproval
     /// A change cannot reach a machine until you act. The message says how.
@@ -255,6 +253,8 @@ reasons! {
     KubeletDown
     /// The pod check has failed, as `status.nodeFaults` says.
     PodCheckFailed
+    /// A change reaches machines once the cluster in `rollout.follows` has run it, and has stayed healthy.
+    AwaitingLeader
 }
 
 impl Reason {
