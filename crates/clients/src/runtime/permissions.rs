@@ -23,6 +23,15 @@ pub struct Permission {
     pub verbs: &'static [&'static str],
 }
 
+impl Permission {
+    /// Whether only `seedbed.dev/reclaim` needs a verb. The operator deletes neither kind, but the admission plugin
+    /// OwnerReferencesPermissionEnforcement lets nobody change the owner of an object that they may not delete. The start-up check
+    /// does not ask for these verbs, so the Role of an earlier release is enough to run.
+    pub(super) fn is_only_for_reclaim(&self, verb: &str) -> bool {
+        verb == "delete" && matches!(self.resource, "configmaps" | "etcdclusters")
+    }
+}
+
 /// API group of our own kinds.
 const SEEDBED: &str = "seedbed.dev";
 
@@ -49,7 +58,7 @@ pub const PERMISSIONS: &[Permission] = &[
     watched(
         SEEDBED,
         "etcdclusters",
-        &["get", "list", "watch", "create", "update"],
+        &["get", "list", "watch", "create", "update", "delete"],
     ),
     watched(SEEDBED, "etcdclusters/status", &["patch", "update"]),
     // An EtcdCluster on machines of its own owns their Secrets.
@@ -66,7 +75,7 @@ pub const PERMISSIONS: &[Permission] = &[
         "secrets",
         &["get", "list", "watch", "create", "update", "delete"],
     ),
-    watched("", "configmaps", &["get", "create", "patch"]),
+    watched("", "configmaps", &["get", "create", "patch", "delete"]),
     watched("events.k8s.io", "events", &["create", "patch"]),
     Permission {
         place: Place::Own,

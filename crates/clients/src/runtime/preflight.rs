@@ -291,6 +291,9 @@ async fn denied(
     let api: Api<SelfSubjectAccessReview> = Api::all(client);
     let mut verbs = Vec::new();
     for verb in permission.verbs {
+        if permission.is_only_for_reclaim(verb) {
+            continue;
+        }
         let review = review(&namespace, permission, verb);
         let answer = api
             .create(&PostParams::default(), &review)

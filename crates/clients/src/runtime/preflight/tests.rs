@@ -13,7 +13,8 @@ struct Operator {
     settings: Settings,
 }
 
-/// A seed without EtcdRestore, like that of an earlier release, that grants all permissions but those in one namespace.
+/// A seed of an earlier release: it has no EtcdRestore, and lets the operator delete only Secrets. It grants all other permissions
+/// but those in one namespace.
 fn seed(without: &'static str) -> Client {
     let server = tower::service_fn(move |request: http::Request<Body>| async move {
         let answer = if request.method() == http::Method::GET {
@@ -27,8 +28,9 @@ fn seed(without: &'static str) -> Client {
         } else {
             let body = request.into_body().collect_bytes().await.unwrap();
             let mut review: Value = serde_json::from_slice(&body).unwrap();
-            let namespace = &review["spec"]["resourceAttributes"]["namespace"];
-            let is_allowed = namespace != without;
+            let asked = &review["spec"]["resourceAttributes"];
+            let is_allowed = asked["namespace"] != without
+                && (asked["verb"] != "delete" || asked["resource"] == "secrets");
             review["status"] = json!({"allowed": is_allowed});
             review
         };
