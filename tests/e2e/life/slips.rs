@@ -68,25 +68,28 @@ pub fn kubectl_and_up(site: &Site) -> Result<()> {
     let protection =
         || anyhow::Ok(site.get(POOL)?["metadata"]["annotations"]["seedbed.dev/protected"].take());
     without_failed_calls(site, || {
-        let fewer = json!({"spec": {"rollout": {"onDrainTimeout": null}}});
-        site.write_manifest(
-            "fewer.yaml",
-            &[("ControlPlane", &fewer), ("NodePool", &fewer)],
-        )?;
-        let said = site.run("kubectl apply -f fewer.yaml")?;
+        let more = json!({"spec": {"rollout": {"onDrainTimeout": "Delete"}}});
+        site.write_manifest("more.yaml", &[("ControlPlane", &more), ("NodePool", &more)])?;
+        let up_with_more = "seedbed up -f more.yaml";
+        site.run(up_with_more)?;
+        ensure!(site.run(&limits)? == "Delete Delete");
+        let said = site.run("kubectl apply -f cluster.yaml")?;
         ensure!(
             !said.contains("Warning") && site.run(&limits)?.is_empty(),
             "{said}"
         );
-        let said = site.run(&format!("{UP} --check"))?;
-        let is_shown = said.matches("+ spec.rollout.onDrainTimeout").count() == 2;
+        let said = site.run(&format!("{up_with_more} --check"))?;
+        let is_shown = said.matches(" spec.rollout.onDrainTimeout").count() == 2;
         ensure!(is_shown && !said.contains("ConfigMap"), "{said}");
 
         site.run("sed 's/server-4/server-5/; s/10.0.0.14/10.0.0.15/' cluster.yaml >slip.yaml")?;
         let said = site.fails("echo n | script -qec 'seedbed up -f slip.yaml' /dev/null")?;
         ensure!(said.contains("server-4"), "{said}");
         let other = json!({"spec": {"network": {"podCIDRs": ["10.9.0.0/16"]}}});
-        site.write_manifest("other.yaml", &[("ControlPlane", &other)])?;
+        site.write_manifest(
+            "other.yaml",
+            &[("ControlPlane", &other), ("NodePool", &more)],
+        )?;
         let said = site.fails("seedbed up -f - <other.yaml")?;
         ensure!(
             said.contains("podCIDRs")
@@ -103,8 +106,10 @@ pub fn kubectl_and_up(site: &Site) -> Result<()> {
         let said =
             site.run("kubectl apply set-last-applied -f bare.yaml && seedbed up -f bare.yaml")?;
         ensure!(said.contains("protect NodePool prod-workers"), "{said}");
+        site.run(up_with_more)?;
+        ensure!(protection()? == "true" && site.run(&limits)? == "Delete Delete");
         site.run(UP)?;
-        ensure!(protection()? == "true" && site.run(&limits)? == "Wait Wait");
+        ensure!(site.run(&limits)?.is_empty());
         Ok(())
     })
 }
