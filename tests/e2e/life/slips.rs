@@ -79,13 +79,17 @@ pub fn kubectl_and_up(site: &Site) -> Result<()> {
             "{said}"
         );
         let said = site.run(&format!("{up_with_more} --check"))?;
-        let is_shown = said.matches(" spec.rollout.onDrainTimeout").count() == 2;
+        let is_shown = said
+            .matches("~ spec.rollout.onDrainTimeout: Wait -> Delete")
+            .count()
+            == 2;
         ensure!(is_shown && !said.contains("ConfigMap"), "{said}");
 
         site.run("sed 's/server-4/server-5/; s/10.0.0.14/10.0.0.15/' cluster.yaml >slip.yaml")?;
         let said = site.fails("echo n | script -qec 'seedbed up -f slip.yaml' /dev/null")?;
         ensure!(said.contains("server-4"), "{said}");
-        let other = json!({"spec": {"network": {"podCIDRs": ["10.9.0.0/16"]}}});
+        let mut other = more.clone();
+        other["spec"]["network"] = json!({"podCIDRs": ["10.9.0.0/16"]});
         site.write_manifest(
             "other.yaml",
             &[("ControlPlane", &other), ("NodePool", &more)],
