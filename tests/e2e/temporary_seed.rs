@@ -3,6 +3,7 @@
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
+use serde_json::json;
 use testbed::checkout;
 use testbed::s3::S3;
 use testbed::wait::block_until;
@@ -131,10 +132,8 @@ fn back_up(site: &Site) -> Result<S3> {
     let address = (laptop.address(), 9000).into();
     let s3 = S3::start(site.state, Some(laptop.namespace()), address)?;
     site.run("cp .config/seedbed/identity.txt .")?;
-    let manifest = laptop.file("/root/cluster.yaml");
-    let text = fs::read_to_string(&manifest)?
-        .replace("    machines: {}", &format!("    s3: {}", s3.spec()));
-    fs::write(manifest, text)?;
+    let patch = json!({"spec": {"backup": {"s3": s3.spec()}}});
+    site.write_manifest("cluster.yaml", &[("ControlPlane", &patch)])?;
     fs::write(laptop.file("/root/s3.json"), s3.secret().to_string())?;
     site.run("kubectl -n clusters apply -f s3.json -f cluster.yaml && seedbed backup now prod -n clusters")?;
     Ok(s3)

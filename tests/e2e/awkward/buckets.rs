@@ -88,11 +88,12 @@ fn make_locked_bucket(site: &Site, server: &S3) -> Result<String> {
 
 /// Has `up` give the cluster this bucket, and waits for a backup in it.
 fn backs_up(site: &Site, server: &S3, bucket: &Value) -> Result<()> {
-    let file = |name: &str| site.servers.laptop.file(&format!("/root/{name}.yaml"));
-    let text = fs::read_to_string(file("first"))?
-        .replace("    machines: {}", &format!("    s3: {bucket}"))
-        .replace("  addons:", "  etcd: {imageTag: 3.6.4-0}\n  addons:");
-    fs::write(file("cluster"), format!("{text}---\n{}\n", server.secret()))?;
+    site.run("cp first.yaml cluster.yaml")?;
+    let patch = json!({"spec": {"backup": {"s3": bucket}, "etcd": {"imageTag": "3.6.4-0"}}});
+    site.write_manifest("cluster.yaml", &[("ControlPlane", &patch)])?;
+    let manifest = site.servers.laptop.file("/root/cluster.yaml");
+    let text = fs::read_to_string(&manifest)?;
+    fs::write(manifest, format!("{text}---\n{}\n", server.secret()))?;
     site.run(UP)?;
     block_until("a backup", MACHINES_LIMIT, || {
         site.run("seedbed backup now").map(drop)
