@@ -3,6 +3,7 @@
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
+use serde_json::json;
 use testbed::machine::Machine;
 use testbed::rootfs::Software;
 use testbed::rootfs::addons::FLANNEL;
@@ -259,7 +260,10 @@ fn fails_once(site: &Site) -> Result<String> {
 fn joins_another_cluster(site: &Site) -> Result<()> {
     let reset = with_password("reset prod-workers server-4 -n clusters --yes");
     site.run(&reset)?;
-    site.run("sed /metrics-server/d cluster.yaml | seedbed render -f - -o rendered")?;
+    let addons = ["policies", "metrics"].map(|name| json!({"name": name, "disabled": true}));
+    let only_flannel = json!({"spec": {"addons": addons}});
+    site.write_manifest("flannel.yaml", &[("ControlPlane", &only_flannel)])?;
+    site.run("seedbed render -f flannel.yaml -o rendered")?;
     site.run("sed -n '/^# The names and the selector/,$p' rendered/controlplane-prod/workload-objects.yaml >plugin.yaml && yes '# A long manifest.' | head -n 99999 >>plugin.yaml")?;
     let init = with_password(
         "init ubuntu@10.0.0.14 --name other --cni plugin.yaml --network 10.0.0.0/24 --proxy 10.0.0.3:8888 --registry-mirror registry.k8s.io=http://10.0.0.3:5000",
