@@ -25,10 +25,13 @@ pub fn from_a_config_map(site: &Site) -> Result<()> {
         .context("no ConfigMap")?;
     fs::write(site.servers.laptop.file("/root/flannel.yaml"), config_map)?;
     site.run(&init_with_a_worker()?)?;
+    // A manifest of 0.2 has no preset, which would supply the fields that the next edit removes.
+    site.run("seedbed render -f cluster.yaml -o out && sed -s '1i ---' out/*/expanded.yaml >cluster.yaml")?;
     let source = json!({"configMapKeyRef": {"name": "prod-network", "key": "flannel.yaml"}});
     edit(
         site,
         &json!({
+            "preset": null,
             "addons": [{"name": "network", "contentFrom": source}],
             "excludeFromLoadBalancers": null,
             "kubelet": {"config": {"serverTLSBootstrap": null}},
