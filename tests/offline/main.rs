@@ -46,6 +46,7 @@ mod manifests_golden;
 mod metrics;
 mod operator_cli;
 mod plan_cli;
+mod pod_check_cli;
 mod presets;
 mod public_paths;
 mod render_cli;

@@ -300,5 +300,16 @@ pub fn reboots(site: &Site) -> Result<()> {
         rebooted == ["server-1", "server-2", "server-3", "server-4"],
         "{rebooted:?}"
     );
+    for server in &site.servers.servers[..4] {
+        let shutdown = server.shell_output("journalctl --boot=-1 _PID=1 --output=cat")?;
+        // With cgroup v1, systemd may also wait for a scope that is already empty.
+        let is_kill = |line: &&str| line.contains(".scope: Killing process");
+        let killed = Vec::from_iter(shutdown.lines().filter(is_kill));
+        ensure!(
+            shutdown.contains("reboot.target") && killed.is_empty(),
+            "a container has held up the reboot of {}: {killed:#?}",
+            server.name()
+        );
+    }
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! `seedbed agent`, which the agent's static pod runs, and the commands that the agent has systemd run.
 
 use std::error::Error;
+use std::io;
 
 use seedbed_agent::{self as agent, Settings};
 use seedbed_clients::runtime::telemetry::{self, LogFormat};
@@ -44,11 +45,22 @@ pub(super) fn run(command: &Command) -> Result<(), Box<dyn Error>> {
             executor()?.block_on(agent::restart_kubelet(settings));
             Ok(())
         }
-        Command::PodCheck { resolve } => {
-            Ok(executor()?.block_on(agent::pod_check::run(resolve.as_deref()))?)
-        }
+        Command::PodCheck { resolve } => Ok(check_pods(resolve.as_deref())?),
         Command::RestoreEtcd(settings) => Ok(agent::restore_etcd(settings)?),
         Command::VirtualIp(machine) => executor()?
             .block_on(async { Ok(virtual_ip::run(machine, shutdown::on_signal()?).await?) }),
     }
+}
+
+/// The first process of a container ignores SIGTERM unless it has a handler, and systemd then holds up each reboot for 90 s.
+fn check_pods(name: Option<&str>) -> io::Result<()> {
+    let executor = executor()?;
+    let ended = executor.block_on(async {
+        let stop = shutdown::on_signal()?;
+        let check = stop.run_until_cancelled(agent::pod_check::run(name));
+        check.await.unwrap_or(Ok(()))
+    });
+    // A lookup cannot be cancelled, and nothing answers it on a machine that shuts down.
+    executor.shutdown_background();
+    ended
 }
