@@ -100,6 +100,10 @@ fn wait_system_pods(cluster: &Cluster<'_>, through: &Machine) -> Result<()> {
         ensure!(pods.len() == 2 && pods.iter().all(are_ready), "DNS starts");
         let node = |index: usize| &pods[index]["spec"]["nodeName"];
         ensure!(node(0) != node(1), "DNS is all on {}", node(0));
+        // A deleted Node counts until its pod is collected, and the stored status may be from before that Node joined.
+        let proxies = ["pods", "-n", "kube-system", "-l", "k8s-app=kube-proxy"];
+        let proxies = cluster.list_at(through, &proxies)?.len();
+        ensure!(proxies == 3, "kube-proxy has {proxies} pods");
         let whole = |name, pods| json!({"name": name, "namespace": "kube-system", "desired": pods, "ready": pods});
         let components = &cluster.status()?["components"];
         let expected = json!([whole("kube-proxy", 3), whole("coredns", 2)]);
