@@ -41,6 +41,10 @@ pub fn second_worker(site: &Site) -> Result<()> {
     let both = json!({"spec": {"machines": [second, first]}});
     site.write_manifest("both.yaml", &[("NodePool", &both)])?;
     site.server(4).power_off()?;
+    // If it had booted before the pool's `reboot.after`, it would reboot once it has joined, and the testbed would leave it off.
+    let spare = site.server(5);
+    spare.power_off().and_then(|()| spare.boot())?;
+    spare.wait_booted(MACHINES_LIMIT)?;
     site.run("kubectl wait node server-4 --for condition=Ready=Unknown --timeout 5m")?;
     let said = site.fails("seedbed up -f both.yaml")?;
     ensure!(said.contains("left out:\n  server-4: "), "{said}");
