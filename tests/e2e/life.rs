@@ -48,6 +48,8 @@ fn journey() {
             on_servers(5, "10.0.0.10", |site| {
                 if !steps.begin_with("interrupted_founding") {
                     found(site)?;
+                    // `up` does not wait for the pods of the check, and a step would count their start as a restart.
+                    no_pod_was_blamed(site)?;
                 }
                 steps.run(|step| {
                     step(site)?;
