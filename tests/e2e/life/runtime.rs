@@ -10,7 +10,7 @@ use testbed::wait::block_until;
 
 use crate::site::{CONTROL_PLANE, POOL, Site};
 use crate::stage::MACHINES_LIMIT;
-use crate::workloads::{Running, without_failed_calls};
+use crate::workloads::{Running, is_healthy, without_failed_calls};
 
 const PAUSE: Duration = Duration::from_millis(5);
 /// A program, its version, and its file on the mirror.
@@ -55,16 +55,10 @@ pub fn wrong_runtime(site: &Site) -> Result<()> {
     before.check_restarted(site, &[], &["server-4 containerd"])
 }
 
-/// No pod restarts for a patch release. The worker loses its power between two of the new files.
+/// The worker loses its power between two of the new files. It goes first, because a pool without a version of its own follows
+/// its ControlPlane. On the servers, no pod restarts for a patch release.
 pub fn new_containerd(site: &Site) -> Result<()> {
     fill_mirror(site)?;
-    let before = Running::on(site)?;
-    without_failed_calls(site, || {
-        give(site, "cluster.yaml", "ControlPlane", CONTAINERD, CONTAINERD)?;
-        run_the_next(site, CONTROL_PLANE, "server-{1,2,3}")
-    })?;
-    before.check_restarted(site, &Running::of_each("containerd", 1..=3), &[])?;
-
     let worker = site.server(4);
     let modified =
         |name: &str| fs::metadata(worker.file(&format!("/usr/local/bin/{name}")))?.modified();
@@ -82,6 +76,14 @@ pub fn new_containerd(site: &Site) -> Result<()> {
     ensure!(!is_new("containerd"), "the power was cut too late");
     worker.boot()?;
     run_the_next(site, POOL, "server-4")?;
+    is_healthy(site)?;
+
+    let before = Running::on(site)?;
+    without_failed_calls(site, || {
+        give(site, "cluster.yaml", "ControlPlane", CONTAINERD, CONTAINERD)?;
+        run_the_next(site, CONTROL_PLANE, "server-{1,2,3}")
+    })?;
+    before.check_restarted(site, &Running::of_each("containerd", 1..=3), &[])?;
     site.run("kubectl delete pods -l app=web").map(drop)
 }
 
