@@ -1,4 +1,4 @@
-//! All permissions that the operator needs. The start-up check asks for them, and
+//! All permissions that the operator needs. The start-up check asks for them, apart from those that only a reclaim needs, and
 //! `tests/seed/chart.rs` compares them with what the chart grants. Nothing is cluster-scoped.
 
 /// The namespace in which a permission is needed.
