@@ -116,6 +116,22 @@ fn what_stops_the_operator_is_named_in_its_place() {
     check_incidents("cluster", CLUSTER);
 }
 
+/// As after the removal of a machine. Its peers go on calling its probe, which is still Ready.
+#[test]
+fn the_pod_check_blames_no_node_that_is_gone() {
+    with_cluster(async |user| {
+        // Until the pod check runs.
+        user.waits(120).await;
+        for incident in [DeletedNode(4), PowerCut(4)] {
+            incident.strike(&mut user.world());
+        }
+        for _ in 0..120 {
+            user.waits(1).await;
+            assert_eq!(user.status("ControlPlane", "/nodeFaults"), Value::Null);
+        }
+    });
+}
+
 #[test]
 fn the_advice_leads_from_a_lost_quorum_to_a_restore() {
     with_cluster(async |user| {

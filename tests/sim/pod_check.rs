@@ -1,11 +1,17 @@
 //! The pods of the pod check. A probe fails to reach its peers if either machine forwards no packets.
 
+use jiff::{SignedDuration, Timestamp};
 use seedbed_core::workload::pod_check::{ANNOTATION_PEERS, LABEL, NAME, NAMESPACE, START};
 use serde_json::json;
 
-use crate::store::Id;
+use crate::store::{Id, Store};
 use crate::workload::LOG;
 use crate::world::World;
+
+/// On a pod: since when its Node has been gone.
+const ORPHANED: &str = "sim/orphaned";
+/// Kubernetes looks for such pods every 20 s, and then waits for 40 s.
+const QUARANTINE: SignedDuration = SignedDuration::from_secs(60);
 
 impl World {
     /// Does what the DaemonSet's controller, the kubelets and the probes do.
@@ -26,7 +32,7 @@ impl World {
         for (name, machine) in &self.machines {
             let id = Id::new("Pod", NAMESPACE, &format!("{NAME}-{name}"));
             let Some(node) = store.get(&Id::new("Node", "", name)) else {
-                store.delete(&id);
+                collect_orphan(store, &id, now);
                 continue;
             };
             let stored = store.get(&id);
@@ -58,6 +64,9 @@ impl World {
             } else if node["status"]["conditions"][0]["status"] != "True" {
                 pod["status"]["conditions"][0]["status"] = "False".into();
             }
+            if let Some(annotations) = pod["metadata"]["annotations"].as_object_mut() {
+                annotations.remove(ORPHANED);
+            }
             (pod["apiVersion"], pod["kind"]) = ("v1".into(), "Pod".into());
             store.put(&id, pod, now);
         }
@@ -74,5 +83,21 @@ impl World {
                 store.put(&pod.id, ended, now);
             }
         }
+    }
+}
+
+/// The pod of a deleted Node keeps its last status until it is collected.
+fn collect_orphan(store: &mut Store, id: &Id, now: Timestamp) {
+    let Some(pod) = store.get(id) else {
+        return;
+    };
+    let Some(since) = pod.annotation(ORPHANED) else {
+        let mut orphan = pod.json();
+        orphan["metadata"]["annotations"][ORPHANED] = now.to_string().into();
+        store.put(id, orphan, now);
+        return;
+    };
+    if now.duration_since(since.parse().unwrap()) >= QUARANTINE {
+        store.delete(id);
     }
 }

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use futures::future::{join_all, try_join_all};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::apps::v1::DaemonSet;
-use k8s_openapi::api::core::v1::{Event, Node, Pod};
+use k8s_openapi::api::core::v1::{Event, Pod};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use kube::api::{DeleteParams, DynamicObject, ListParams, LogParams, Patch};
 use kube::core::{ApiResource, PartialObjectMeta};
@@ -148,12 +148,34 @@ pub async fn look(client: &Client, may_start: bool, now: Timestamp) -> Result<Se
             _ => {}
         }
     }
+    forget_absent_peers(client, &mut seen, now).await?;
     seen.stuck.sort_by(|one, other| one.node.cmp(&other.node));
     seen.stuck.dedup_by(|one, other| one.node == other.node);
     let has_introduced = introduce(&api, &running).await?;
     let is_starting = Box::pin(start(&api, &running, &starts, may_start, now)).await?;
     seen.is_under_way = has_introduced || is_starting;
     Ok(seen)
+}
+
+/// The probe of a deleted Node stays Ready for a minute, until Kubernetes collects it. Calls to it count for nothing.
+async fn forget_absent_peers(
+    client: &Client,
+    seen: &mut Seen,
+    now: Timestamp,
+) -> Result<(), CallError> {
+    let suspects = seen.suspects.iter();
+    let missed = BTreeSet::from_iter(suspects.flat_map(|(suspect, _)| &suspect.failures.peers));
+    let absences = missed.into_iter().filter_map(|address| {
+        let node = seen.nodes.get(address)?;
+        Some(async move {
+            let is_present = has_settled(client, node, now).await?;
+            Ok::<_, CallError>((!is_present).then_some(*address))
+        })
+    });
+    for address in try_join_all(absences).await?.into_iter().flatten() {
+        seen.nodes.remove(&address);
+    }
+    Ok(())
 }
 
 enum Examined {
@@ -168,11 +190,8 @@ async fn examine(
     now: Timestamp,
 ) -> Result<Option<Examined>, String> {
     let client = api.clone().into_client();
-    let node = super::node(&client, &pod.node).await;
-    if !node
-        .map_err(|error| error.to_string())?
-        .is_some_and(|node| is_settled(&node, now))
-    {
+    let is_settled = has_settled(&client, &pod.node, now).await;
+    if !is_settled.map_err(|error| error.to_string())? {
         return Ok(None);
     }
     if pod.running().is_some() {
@@ -214,16 +233,17 @@ async fn examine(
     })))
 }
 
-fn is_settled(node: &Node, now: Timestamp) -> bool {
-    let conditions = node
-        .status
-        .iter()
-        .flat_map(|status| status.conditions.iter().flatten());
-    let mut ready = conditions.filter(|one| one.type_ == "Ready" && one.status == "True");
-    ready.any(|one| {
-        (one.last_transition_time.as_ref())
-            .is_none_or(|since| now.duration_since(since.0) >= STARTING)
-    })
+/// Whether a Node exists, and has been Ready for long enough to have its network.
+async fn has_settled(client: &Client, name: &str, now: Timestamp) -> Result<bool, CallError> {
+    let node = super::node(client, name).await?;
+    let conditions = node.and_then(|node| node.status?.conditions);
+    let mut ready = conditions
+        .into_iter()
+        .flatten()
+        .filter(|one| one.type_ == "Ready" && one.status == "True");
+    Ok(ready.any(|one| {
+        (one.last_transition_time).is_none_or(|since| now.duration_since(since.0) >= STARTING)
+    }))
 }
 
 /// Tells each probe its peers. Returns whether any had others.
