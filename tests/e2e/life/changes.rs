@@ -253,7 +253,8 @@ pub fn agent_images(site: &Site) -> Result<()> {
             conditions.find(&typo).context(conditions)
         })?;
         ensure!(have(&typo) == [0, 1], "{:?}", have(&typo));
-        for server in servers {
+        // The pool follows its ControlPlane's image.
+        for server in &site.servers.servers[..4] {
             server.tag_image(&own, &next)?;
         }
         site.edit(&["ControlPlane"], &json!({"agent": {"image": next}}))?;
@@ -265,7 +266,7 @@ pub fn agent_images(site: &Site) -> Result<()> {
             );
             Ok(())
         })?;
-        site.awaits_rollouts(&[CONTROL_PLANE])
+        site.awaits_rollouts(&[CONTROL_PLANE, POOL])
     })
 }
 
