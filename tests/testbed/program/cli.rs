@@ -97,6 +97,7 @@ pub fn run() -> Result<()> {
             status(&name)
         }
         Action::Servers { count, kubeadm } => {
+            demo::prefer_ready_made(None)?;
             up::servers(&name, count, kubeadm)?;
             say(match kubeadm {
                 true => {

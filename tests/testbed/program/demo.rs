@@ -95,15 +95,20 @@ impl Parts {
     }
 }
 
+/// Compiling Helm and Kubernetes would take longer than all the rest. With `only`, no other source is asked.
+pub fn prefer_ready_made(only: Option<Source>) -> Result<()> {
+    let components = [Component::Helm, Component::Kubernetes];
+    components
+        .into_iter()
+        .try_for_each(|component| build::prefer_ready_made(component, only))
+}
+
 /// Runs the demo. With `once`, it takes everything down at the end instead of waiting for Ctrl-C. With `upgrade`, machines
 /// begin with an older release of Kubernetes.
 pub fn demo(name: &str, once: bool, upgrade: bool, from: Option<Source>) -> Result<()> {
     let parts = parts()?;
     // An upgrade needs two releases that follow each other, which only Go has.
-    let from = from.or(upgrade.then_some(Source::Go));
-    for component in [Component::Helm, Component::Kubernetes] {
-        build::prefer_ready_made(component, from)?;
-    }
+    prefer_ready_made(from.or(upgrade.then_some(Source::Go)))?;
     build::ensure_all(&parts.programs()?)?;
     if matches!(parts, Parts::SeedOnly) && std::env::var_os(CONTAINED).is_none() {
         return contain();
