@@ -58,7 +58,14 @@ pub fn second_worker(site: &Site) -> Result<()> {
     crate::workloads::application_works(site)?;
 
     without_failed_calls(site, || erase(site))?;
-    site.run("kubectl apply -f cluster.yaml").map(drop)
+    site.run("kubectl apply -f cluster.yaml")?;
+    // Until then, the pod check calls one of them, and the next step would count their end as a restart.
+    block_until("its pods to be collected", MACHINES_LIMIT, || {
+        let pods =
+            site.run("kubectl get pods -A --field-selector spec.nodeName=server-5 -o name")?;
+        ensure!(pods.is_empty(), "{pods}");
+        Ok(())
+    })
 }
 
 fn erase(site: &Site) -> Result<()> {
