@@ -14,8 +14,8 @@
 //! registry, so use a `git` or `path` dependency, such as `seedbed-api = { path = "../seedbed/src/crd" }`. As in Kubernetes,
 //! the API gains optional fields, reasons and events, so end struct literals with `..Default::default()`, and matches with `_`.
 //!
-//! The other modules come from the crates of the `seedbed` program, and are public for its tests. What a release has offered in them
-//! keeps compiling, but they are not designed for reuse. `ARCHITECTURE.md` describes them all. Items that this documentation
+//! The other modules come from the crates of the `seedbed` program, and are public for its tests. They are not designed for reuse, and
+//! the changelog names what a release removes from them. `ARCHITECTURE.md` describes them all. Items that this documentation
 //! hides are either paths of earlier releases, or internal and free to change.
 
 mod compat;

@@ -1845,7 +1845,7 @@ spec:
                     - null
                     type: string
                   drain:
-                    description: "InPlace: when to drain a Node before its kubelet restarts. Never: neither drain nor cordon it. Minor:\nbefore another minor version. Always: also before new settings and patch versions. Default Minor, but Nodes whose taints\nkeep pods away are only cordoned. Without local etcd, reimaging counts as another minor version. An EtcdCluster\nhas no Nodes."
+                    description: "InPlace: when to drain a Node before its kubelet restarts. Never: neither drain nor cordon it. Minor:\nbefore another minor version. Always: also before new settings and patch versions. Default Minor, but Nodes whose taints\nkeep pods away are only cordoned. Machines that leave or are reimaged are always drained. An EtcdCluster has no Nodes."
                     enum:
                     - Never
                     - Minor
@@ -1882,7 +1882,7 @@ spec:
                     - name
                     type: object
                   onDrainTimeout:
-                    description: "What a drain does when a PodDisruptionBudget outlasts its timeout. Delete: the pods are deleted anyway. Wait: they stay,\nand the object is `Stalled` until the budget lets them go. Default Delete."
+                    description: "What a drain does when a PodDisruptionBudget outlasts its timeout. Delete: the pods are deleted anyway. Wait: they stay,\nand the object is `Stalled` until the budget lets them go. Default Wait."
                     enum:
                     - Delete
                     - Wait
@@ -1908,6 +1908,52 @@ spec:
                     - Reprovision
                     - null
                     type: string
+                  waitFor:
+                    description: "What has to hold in the workload cluster before the next Node is drained or rebooted, such as healthy volumes. NodePools\ninherit it. Not for an EtcdCluster. Default: nothing."
+                    items:
+                      description: A field that has to have a good value in all objects of a resource.
+                      properties:
+                        apiVersion:
+                          description: Group and version of the resource, such as `longhorn.io/v1beta2`.
+                          maxLength: 317
+                          minLength: 1
+                          type: string
+                        field:
+                          description: Path of the field, such as `status.robustness` or `status.conditions[type=Ready].status`.
+                          maxLength: 256
+                          minLength: 1
+                          type: string
+                        in:
+                          description: The field has to have one of these values. Set either this or `notIn`.
+                          items:
+                            maxLength: 256
+                            type: string
+                          maxItems: 16
+                          minItems: 1
+                          type: array
+                          x-kubernetes-list-type: atomic
+                        notIn:
+                          description: The field must have none of these values.
+                          items:
+                            maxLength: 256
+                            type: string
+                          maxItems: 16
+                          minItems: 1
+                          type: array
+                          x-kubernetes-list-type: atomic
+                        resource:
+                          description: Plural name of the resource, such as `volumes`. All namespaces count.
+                          maxLength: 63
+                          minLength: 1
+                          type: string
+                      required:
+                      - apiVersion
+                      - field
+                      - resource
+                      type: object
+                    maxItems: 8
+                    type: array
+                    x-kubernetes-list-type: atomic
                   windows:
                     description: "Maintenance windows: a change to a machine starts only in an open window, and may end after it. Repairs of etcd's\nmembers and certificates that are about to expire never wait. Default: always."
                     items:
@@ -2773,6 +2819,81 @@ spec:
                 description: Lease of the operator that writes this status, as `namespace/name`. While nobody renews it, the status is stale.
                 maxLength: 320
                 type: string
+              outOfService:
+                description: Machines that are unreachable, are leaving, or have left lately.
+                items:
+                  description: A machine that is unreachable, is leaving, or has left.
+                  properties:
+                    address:
+                      description: IP address of the machine.
+                      maxLength: 45
+                      type: string
+                    agentPort:
+                      description: Port of its agent, if it has one.
+                      format: int32
+                      type: integer
+                    answered:
+                      description: It has answered since it was told to leave, so that request does not declare it gone.
+                      type: boolean
+                    blocked:
+                      description: Its drain has outlasted its timeout, and cannot end without you.
+                      type: boolean
+                    member:
+                      description: The etcd member whose removal waits for the drain.
+                      maxLength: 128
+                      type: string
+                    message:
+                      description: What it waits for.
+                      maxLength: 1024
+                      type: string
+                    name:
+                      description: Name of the machine and its Node.
+                      maxLength: 253
+                      type: string
+                    nodeUID:
+                      description: UID of its Node.
+                      maxLength: 64
+                      type: string
+                    pods:
+                      description: Pods that cannot move while it is unreachable, those of StatefulSets first.
+                      items:
+                        maxLength: 320
+                        type: string
+                      maxItems: 8
+                      type: array
+                      x-kubernetes-list-type: atomic
+                    pool:
+                      description: The deleted NodePool that it belonged to.
+                      maxLength: 63
+                      type: string
+                    since:
+                      description: When it reached that stage, RFC 3339.
+                      format: date-time
+                      maxLength: 40
+                      type: string
+                    stage:
+                      description: "How far it is: Unreachable, Waiting, Draining, Drained, Stopping, Stopped, Deleting, Deleted or Left."
+                      enum:
+                      - Unreachable
+                      - Waiting
+                      - Draining
+                      - Drained
+                      - Stopping
+                      - Stopped
+                      - Deleting
+                      - Deleted
+                      - Left
+                      type: string
+                  required:
+                  - name
+                  - since
+                  - stage
+                  type: object
+                maxItems: 512
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
               published:
                 description: Versions in the machine configs. An upgrade to a later minor version goes through those before it.
                 properties:
@@ -3052,6 +3173,26 @@ spec:
               selfHosted:
                 description: The operator runs in the cluster of this control plane.
                 type: boolean
+              turn:
+                description: Set while the next Node has to wait for another object, or for `rollout.waitFor`.
+                properties:
+                  holder:
+                    description: "The object whose turn it is, as `Kind/name`. Absent: `rollout.waitFor` holds the Node."
+                    maxLength: 320
+                    type: string
+                  message:
+                    description: What it waits for.
+                    maxLength: 1024
+                    type: string
+                  since:
+                    description: When the wait began, RFC 3339. The annotation `seedbed.dev/skip-wait` with this value skips `rollout.waitFor` once.
+                    format: date-time
+                    maxLength: 40
+                    type: string
+                required:
+                - message
+                - since
+                type: object
               unenforcedNetworkPolicies:
                 description: True if the cluster has NetworkPolicies, Seedbed's Flannel, and no DaemonSet that could enforce them.
                 type: boolean

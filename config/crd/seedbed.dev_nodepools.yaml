@@ -109,7 +109,7 @@ spec:
                 description: How to drain the Node of a machine that leaves the pool, and all Nodes when the pool is deleted.
                 properties:
                   timeout:
-                    description: "How long to respect PodDisruptionBudgets, a Go duration. Then the remaining pods are deleted. Default\n10m."
+                    description: How long a drain may take before `rollout.onDrainTimeout` applies, a Go duration. Default 10m.
                     maxLength: 32
                     minLength: 1
                     type: string
@@ -471,7 +471,7 @@ spec:
                     type: integer
                 type: object
               machines:
-                description: "Listed pool: the machines."
+                description: "Listed pool: the machines. The list may be empty."
                 items:
                   description: A worker of a listed pool.
                   properties:
@@ -641,7 +641,6 @@ spec:
                   - name
                   type: object
                 maxItems: 512
-                minItems: 1
                 type: array
                 x-kubernetes-list-map-keys:
                 - name
@@ -726,13 +725,13 @@ spec:
                     - null
                     type: string
                   maxUnavailable:
-                    description: "InPlace and Reprovision: how many workers may be missing or not Ready at the same time. Default 1."
+                    description: How many workers may be out of service at the same time, while they are changed or leave the pool. Default 1.
                     format: int32
                     maximum: 512.0
                     minimum: 1.0
                     type: integer
                   onDrainTimeout:
-                    description: "What a drain does when a PodDisruptionBudget outlasts its timeout. Delete: the pods are deleted anyway. Wait: they stay,\nand the object is `Stalled` until the budget lets them go. Default Delete."
+                    description: "What a drain does when a PodDisruptionBudget outlasts its timeout. Delete: the pods are deleted anyway. Wait: they stay,\nand the object is `Stalled` until the budget lets them go. Default Wait."
                     enum:
                     - Delete
                     - Wait
@@ -758,6 +757,52 @@ spec:
                     - Reprovision
                     - null
                     type: string
+                  waitFor:
+                    description: "What has to hold in the workload cluster before the next Node is drained or rebooted. Default: the ControlPlane's; `[]`:\nnothing."
+                    items:
+                      description: A field that has to have a good value in all objects of a resource.
+                      properties:
+                        apiVersion:
+                          description: Group and version of the resource, such as `longhorn.io/v1beta2`.
+                          maxLength: 317
+                          minLength: 1
+                          type: string
+                        field:
+                          description: Path of the field, such as `status.robustness` or `status.conditions[type=Ready].status`.
+                          maxLength: 256
+                          minLength: 1
+                          type: string
+                        in:
+                          description: The field has to have one of these values. Set either this or `notIn`.
+                          items:
+                            maxLength: 256
+                            type: string
+                          maxItems: 16
+                          minItems: 1
+                          type: array
+                          x-kubernetes-list-type: atomic
+                        notIn:
+                          description: The field must have none of these values.
+                          items:
+                            maxLength: 256
+                            type: string
+                          maxItems: 16
+                          minItems: 1
+                          type: array
+                          x-kubernetes-list-type: atomic
+                        resource:
+                          description: Plural name of the resource, such as `volumes`. All namespaces count.
+                          maxLength: 63
+                          minLength: 1
+                          type: string
+                      required:
+                      - apiVersion
+                      - field
+                      - resource
+                      type: object
+                    maxItems: 8
+                    type: array
+                    x-kubernetes-list-type: atomic
                   windows:
                     description: "Maintenance windows: a change to a worker starts only in an open window, and may end after it. Default: always."
                     items:
@@ -1127,6 +1172,81 @@ spec:
                 description: Generation of the spec that this status is about; -1 until the operator has written one.
                 format: int64
                 type: integer
+              outOfService:
+                description: Machines that are unreachable, are leaving, or have left lately.
+                items:
+                  description: A machine that is unreachable, is leaving, or has left.
+                  properties:
+                    address:
+                      description: IP address of the machine.
+                      maxLength: 45
+                      type: string
+                    agentPort:
+                      description: Port of its agent, if it has one.
+                      format: int32
+                      type: integer
+                    answered:
+                      description: It has answered since it was told to leave, so that request does not declare it gone.
+                      type: boolean
+                    blocked:
+                      description: Its drain has outlasted its timeout, and cannot end without you.
+                      type: boolean
+                    member:
+                      description: The etcd member whose removal waits for the drain.
+                      maxLength: 128
+                      type: string
+                    message:
+                      description: What it waits for.
+                      maxLength: 1024
+                      type: string
+                    name:
+                      description: Name of the machine and its Node.
+                      maxLength: 253
+                      type: string
+                    nodeUID:
+                      description: UID of its Node.
+                      maxLength: 64
+                      type: string
+                    pods:
+                      description: Pods that cannot move while it is unreachable, those of StatefulSets first.
+                      items:
+                        maxLength: 320
+                        type: string
+                      maxItems: 8
+                      type: array
+                      x-kubernetes-list-type: atomic
+                    pool:
+                      description: The deleted NodePool that it belonged to.
+                      maxLength: 63
+                      type: string
+                    since:
+                      description: When it reached that stage, RFC 3339.
+                      format: date-time
+                      maxLength: 40
+                      type: string
+                    stage:
+                      description: "How far it is: Unreachable, Waiting, Draining, Drained, Stopping, Stopped, Deleting, Deleted or Left."
+                      enum:
+                      - Unreachable
+                      - Waiting
+                      - Draining
+                      - Drained
+                      - Stopping
+                      - Stopped
+                      - Deleting
+                      - Deleted
+                      - Left
+                      type: string
+                  required:
+                  - name
+                  - since
+                  - stage
+                  type: object
+                maxItems: 512
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
               readyReplicas:
                 description: Machines whose Node is Ready.
                 format: int32
@@ -1306,6 +1426,26 @@ spec:
                 format: date-time
                 maxLength: 40
                 type: string
+              turn:
+                description: Set while the next Node has to wait for another object, or for `rollout.waitFor`.
+                properties:
+                  holder:
+                    description: "The object whose turn it is, as `Kind/name`. Absent: `rollout.waitFor` holds the Node."
+                    maxLength: 320
+                    type: string
+                  message:
+                    description: What it waits for.
+                    maxLength: 1024
+                    type: string
+                  since:
+                    description: When the wait began, RFC 3339. The annotation `seedbed.dev/skip-wait` with this value skips `rollout.waitFor` once.
+                    format: date-time
+                    maxLength: 40
+                    type: string
+                required:
+                - message
+                - since
+                type: object
               upToDateReplicas:
                 description: Machines that run the version and revision of the spec.
                 format: int32

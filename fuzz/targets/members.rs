@@ -137,6 +137,7 @@ fn goal(input: &mut Unstructured<'_>) -> Result<Goal> {
         size: usize::from(input.arbitrary::<u8>()? % 8),
         machines,
         remove_lost: input.arbitrary()?,
+        drains: None,
     })
 }
 

@@ -12,6 +12,7 @@ use seedbed::domain::{
 };
 use seedbed::pki::certificate_pins;
 use seedbed::tokens::Token;
+use seedbed_core::out_of_service::wait_for::FieldPath;
 
 /// Parses a value, and checks that it is equal after it is written and parsed again.
 fn stays<T: FromStr + ToString + PartialEq>(text: &str) -> Option<T> {
@@ -42,6 +43,9 @@ pub fn run(data: &[u8]) {
                     .is_none_or(|address| cidr.contains(&address))
             );
         }
+    }
+    if let Ok(path) = FieldPath::parse(&text) {
+        assert_eq!(path.read(&serde_json::json!({})), None, "{text:?}");
     }
     stays::<KubeVersion>(&text);
     stays::<MemberId>(&text);

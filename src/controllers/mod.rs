@@ -11,7 +11,7 @@
 //!   a deletion), `verdict`, `write_status` and `unreadable` (status).
 //! - What saves requests and rendering: `secret_index`, `unchanged`, `workload_cache`. The `memory` of each kind
 //!   has what is remembered of an object.
-//! - Machines: `machines` (the driver that probes and changes them).
+//! - Machines: `machines` (the driver that probes and changes them), `out_of_service` (how they leave, and whose turn it is).
 //! - Beside the reconciles of an EtcdCluster: `backups`, which also defragments its members.
 //! - Workload clusters: `kubelet_signer` (signs for kubelets), `known_pools`, `own_certificates`.
 //! - What all reconciles share: `context`. What commands may use, too: `planners`.
@@ -50,6 +50,7 @@ mod memory;
 mod minimal;
 pub mod node_pool;
 mod node_steps;
+mod out_of_service;
 mod own_certificates;
 mod owned_secrets;
 #[doc(hidden)]

@@ -310,6 +310,13 @@ impl ControlPlaneSpec {
         self.rollout.as_ref()?.follows.as_ref()
     }
 
+    /// `rollout.waitFor`.
+    pub fn wait_for(&self) -> &[super::WaitFor] {
+        let rollout = self.rollout.as_ref();
+        let entries = rollout.and_then(|rollout| rollout.wait_for.as_deref());
+        entries.unwrap_or_default()
+    }
+
     /// `rollout.onDrainTimeout`, or its default.
     pub fn on_drain_timeout(&self) -> super::OnDrainTimeout {
         self.rollout

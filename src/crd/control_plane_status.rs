@@ -118,6 +118,14 @@ pub struct ControlPlaneStatus {
     #[schemars(length(max = 64))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub machines: Vec<MachineStatus>,
+    /// Machines that are unreachable, are leaving, or have left lately.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 512))]
+    #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
+    pub out_of_service: Vec<super::OutOfService>,
+    /// Set while the next Node has to wait for another object, or for `rollout.waitFor`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub turn: Option<super::TurnStatus>,
     /// Progress of the rollout to running machines. Absent with strategy OnBoot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<RolloutStatus>,

@@ -7,6 +7,17 @@ use serde::{Deserialize, Serialize};
 
 use super::{AdoptedSecret, MachineStatus, RolloutStatus};
 
+/// A machine whose member stays until its Node is drained.
+#[derive(Clone, Debug, Deserialize, Eq, Hash, JsonSchema, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct AwaitedDrain {
+    /// Name of the machine.
+    #[schemars(length(max = 63))]
+    pub machine: String,
+    /// Whether this machine was told to leave. Otherwise there are too many voters, and Seedbed chose it.
+    pub requested: bool,
+}
+
 /// Observed state of the etcd cluster.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
@@ -87,6 +98,9 @@ pub struct EtcdClusterStatus {
     /// The change of membership in progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pending_operation: Option<PendingOperation>,
+    /// The machine whose member is removed next, as soon as its ControlPlane has drained it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub awaited_drain: Option<AwaitedDrain>,
     /// The last 20 decisions, newest last.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 20))]

@@ -30,6 +30,7 @@ pub mod machine_config;
     reason = "KubeSchema copies `remote` to helper types, which never call what it derives"
 )]
 pub mod node_pool;
+mod out_of_service;
 mod pod_check;
 #[doc(hidden)]
 pub mod preset;
@@ -61,6 +62,7 @@ pub use kubeconfig::{Kubeconfig, KubeconfigFormat, KubeconfigSecret, KubeconfigS
 pub use kubelet::{KubeletImage, KubeletSource, KubeletUrl, ManualKubelet, NodeKubelet};
 pub use machine_config::*;
 pub use node_pool::*;
+pub use out_of_service::{LeavingStage, MAX_OUT_OF_SERVICE, OutOfService, TurnStatus, WaitFor};
 pub use pod_check::{NodeFault, PodCheck, PodCheckLeg};
 pub use preset::{Preset, Supplied};
 pub use reach::{
@@ -95,8 +97,9 @@ mod tests {
     fn every_kind_generates_its_schema() {
         for crd in super::all_crds() {
             let yaml = serde_json::to_string(&crd).expect("serialisable");
+            // `kubectl apply` copies the CRD into an annotation, which may have twice as much.
             assert!(
-                yaml.len() < 120_000,
+                yaml.len() < 128 * 1024,
                 "{}: {}",
                 crd.spec.names.kind,
                 yaml.len()

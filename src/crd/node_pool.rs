@@ -87,9 +87,9 @@ pub struct NodePoolSpec {
     #[schemars(length(min = 1, max = 32))]
     #[x_kube(validation = rules::kubernetes_version())]
     pub version: Option<String>,
-    /// Listed pool: the machines.
+    /// Listed pool: the machines. The list may be empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 512))]
+    #[schemars(length(max = 512))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub machines: Option<Vec<Worker>>,
     /// Open pool: how many Nodes it may have.
@@ -153,6 +153,16 @@ impl NodePoolSpec {
     /// `rollout.reboot`.
     pub fn reboot(&self) -> Option<&super::RolloutReboot> {
         self.rollout.as_ref()?.reboot.as_ref()
+    }
+
+    /// `rollout.waitFor`, or else that of the `control_plane`.
+    pub fn wait_for<'a>(
+        &'a self,
+        control_plane: &'a super::ControlPlaneSpec,
+    ) -> &'a [super::WaitFor] {
+        let rollout = self.rollout.as_ref();
+        let own = rollout.and_then(|rollout| rollout.wait_for.as_deref());
+        own.unwrap_or_else(|| control_plane.wait_for())
     }
 
     /// `rollout.onDrainTimeout`, or its default.
@@ -260,8 +270,7 @@ pub struct Token {
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Drain {
-    /// How long to respect PodDisruptionBudgets, a Go duration. Then the remaining pods are deleted. Default
-    /// 10m.
+    /// How long a drain may take before `rollout.onDrainTimeout` applies, a Go duration. Default 10m.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 32))]
     #[x_kube(validation = rules::duration("timeout", "1s", "24h"))]
@@ -315,6 +324,14 @@ pub struct NodePoolStatus {
     #[schemars(length(max = 512))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub draining: Vec<DrainStatus>,
+    /// Machines that are unreachable, are leaving, or have left lately.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 512))]
+    #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
+    pub out_of_service: Vec<super::OutOfService>,
+    /// Set while the next Node has to wait for another object, or for `rollout.waitFor`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub turn: Option<super::TurnStatus>,
     /// Progress of the rollout to running workers. Absent with strategy OnBoot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<WorkerRolloutStatus>,

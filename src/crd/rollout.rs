@@ -29,14 +29,18 @@ pub struct Rollout {
     pub windows: Option<Vec<RolloutWindow>>,
     /// InPlace: when to drain a Node before its kubelet restarts. Never: neither drain nor cordon it. Minor:
     /// before another minor version. Always: also before new settings and patch versions. Default Minor, but Nodes whose taints
-    /// keep pods away are only cordoned. Without local etcd, reimaging counts as another minor version. An EtcdCluster
-    /// has no Nodes.
+    /// keep pods away are only cordoned. Machines that leave or are reimaged are always drained. An EtcdCluster has no Nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain: Option<RolloutDrain>,
     /// What a drain does when a PodDisruptionBudget outlasts its timeout. Delete: the pods are deleted anyway. Wait: they stay,
-    /// and the object is `Stalled` until the budget lets them go. Default Delete.
+    /// and the object is `Stalled` until the budget lets them go. Default Wait.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on_drain_timeout: Option<OnDrainTimeout>,
+    /// What has to hold in the workload cluster before the next Node is drained or rebooted, such as healthy volumes. NodePools
+    /// inherit it. Not for an EtcdCluster. Default: nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 8))]
+    pub wait_for: Option<Vec<super::WaitFor>>,
     /// How to handle files that were edited on a machine. Report: they stay, `status.machines` names them, and one for
     /// which something would have to restart holds every rollout InPlace. Overwrite: with strategy InPlace, Seedbed's files come
     /// back like any other change, each at most once a day. Default Report.
@@ -110,9 +114,9 @@ pub enum RolloutStrategy {
 #[schemars(transform = super::schema::values)]
 pub enum OnDrainTimeout {
     /// The pods are deleted anyway.
-    #[default]
     Delete,
     /// The pods stay until the budget lets them go.
+    #[default]
     Wait,
 }
 

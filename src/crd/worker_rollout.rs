@@ -23,7 +23,7 @@ pub struct WorkerRollout {
     /// Automatic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub approval: Option<RolloutApproval>,
-    /// InPlace and Reprovision: how many workers may be missing or not Ready at the same time. Default 1.
+    /// How many workers may be out of service at the same time, while they are changed or leave the pool. Default 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 512))]
     pub max_unavailable: Option<i32>,
@@ -36,9 +36,14 @@ pub struct WorkerRollout {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain: Option<RolloutDrain>,
     /// What a drain does when a PodDisruptionBudget outlasts its timeout. Delete: the pods are deleted anyway. Wait: they stay,
-    /// and the object is `Stalled` until the budget lets them go. Default Delete.
+    /// and the object is `Stalled` until the budget lets them go. Default Wait.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on_drain_timeout: Option<super::OnDrainTimeout>,
+    /// What has to hold in the workload cluster before the next Node is drained or rebooted. Default: the ControlPlane's; `[]`:
+    /// nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 8))]
+    pub wait_for: Option<Vec<super::WaitFor>>,
     /// How to handle files that were edited on a worker. Report: they stay, `status.machines` names them, and rollouts
     /// InPlace leave out a worker with another file for its kubelet. Overwrite: with strategy InPlace, Seedbed's files come back
     /// like any other change, each at most once a day. Default Report.

@@ -258,3 +258,26 @@ fn a_dropped_network_plugin_is_a_difference_and_a_removal() {
         "{text}"
     );
 }
+
+#[test]
+fn a_lower_replicas_is_a_removal_that_drains_first() {
+    let machines =
+        (1..=5).map(|n| json!({"name": format!("cp-{n}"), "address": format!("10.0.0.1{n}")}));
+    let five = changed(
+        cluster("a", "prod"),
+        json!({"replicas": 5, "machines": Value::from_iter(machines)}),
+    );
+    let three = changed(five.clone(), json!({"replicas": 3}));
+    let mut no_worker = five.clone();
+    no_worker[1]["spec"]["replicas"] = json!(0);
+    for (new, which) in [
+        (&three, "each of 2 servers, which stay listed as spares,"),
+        (&no_worker, "w-1"),
+    ] {
+        let (code, text) = run("plan", &five, new, &["--fail-on", "Removal"]);
+        let is_told = text.contains(&format!("- {which} is drained, stopped and erased"));
+        assert!(code == 1 && is_told, "{text}");
+    }
+    let (code, text) = run("plan", &three, &five, &["--fail-on", "Removal"]);
+    assert_eq!(code, 0, "{text}");
+}

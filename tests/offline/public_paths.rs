@@ -250,10 +250,10 @@ mod runtime_telemetry {
 }
 mod target {
     use seedbed::target::{
-        APPROVED, Applied, BuildError, ClientError, DRAIN_STARTED, Desired, Drained, FIELD_MANAGER,
+        APPROVED, Applied, BuildError, ClientError, DRAIN_STARTED, Desired, FIELD_MANAGER,
         NodeChange, NodeMarks, NodeView, Problem, Readiness, Stage, answer_request, apply, connect,
-        desired_objects, difference, drain, mark_nodes, node_marks, node_pool_objects, nodes,
-        put_token, readyz, remove_node, revoke_token, tokens, undecided_requests, undo_drain,
+        desired_objects, difference, mark_nodes, node_marks, node_pool_objects, nodes, put_token,
+        readyz, revoke_token, tokens, undecided_requests, undo_drain,
     };
 }
 mod target_client {

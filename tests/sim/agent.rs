@@ -12,6 +12,7 @@ use seedbed::machine::{
     AGENT_MANIFEST, BOOTSTRAP_KUBECONFIG, Change, KUBELET_FILES, MachinePod, MachineReport,
     Overwrites, Overwritten, Refusal, ReportedFile, RestartProgress, main_image, seen_folders,
 };
+use seedbed_core::machine::leave::LeaveState;
 
 use crate::api::{Response, respond};
 use crate::machine::{Disk, Machine, Servers};
@@ -19,6 +20,7 @@ use crate::world::World;
 
 mod backups;
 mod host;
+mod leave;
 mod restore;
 
 #[derive(Clone)]
@@ -42,6 +44,7 @@ pub struct Agent {
     /// Paths of the files that the machine config or the operator has written.
     written: BTreeSet<String>,
     overwrites: Overwrites,
+    leave: LeaveState,
     restart: Option<RestartProgress>,
     /// Expiry of the certificates that static pods have read at their start.
     certificates: BTreeMap<String, Timestamp>,
@@ -66,6 +69,7 @@ impl Agent {
             edited: BTreeSet::new(),
             written: disk.files().map(|file| file.path.clone()).collect(),
             overwrites: Overwrites::default(),
+            leave: LeaveState::Running,
             restart: None,
             certificates: BTreeMap::new(),
             settings: Settings {
@@ -168,6 +172,8 @@ pub fn serve(world: &mut World, name: &str, request: &http::Request<Bytes>) -> R
         ("POST", "/v1/host-changes") => host::change(world, name, request.body()),
         ("POST", "/v1/confirmations") => host::confirm(world, name, request.body()),
         ("POST", "/v1/rejoin") => host::rejoin(world, name, request.body()),
+        ("GET", "/v1/leave") => leave::report(world, name),
+        ("POST", "/v1/leave") => leave::take(world, name, request.body()),
         ("GET", "/v1/member") => host::member(machine),
         ("POST", "/v1/node") => {
             world.machines.get_mut(name).unwrap().is_registered = false;

@@ -20,7 +20,7 @@ use serde_json::{Map, Value, json};
 
 use crate::store::{Change, Id, Object, Store, items};
 
-const KINDS: [&str; 28] = [
+const KINDS: [&str; 29] = [
     "APIService",
     "CertificateSigningRequest",
     "ClusterRole",
@@ -49,6 +49,7 @@ const KINDS: [&str; 28] = [
     "ValidatingAdmissionPolicy",
     "ValidatingAdmissionPolicyBinding",
     "ValidatingWebhookConfiguration",
+    "Volume",
 ];
 
 fn plural(kind: &str) -> String {

@@ -33,6 +33,8 @@
 //!   `kube-proxy crashes on <node>`
 //! - `kubelet asks for <node> with <token id>`, `node <n> of <control plane> is deleted`;
 //!   `... joins with <version>` by hand, or gets another version
+//! - `node <n> of <control plane> is declared gone` by Kubernetes' taint; `kubelet on <m> stops`, `starts`
+//! - `volume <name> is <robustness>`, as Longhorn reports it
 //! - `node <n> is locked out`: the certificate of its kubelet has expired
 //!
 //! Time: `reconcile` reconciles everything until nothing is left to do now, and `reconcile <kind> <name> once` stops after one
@@ -74,7 +76,7 @@ pub async fn carry_out(simulation: &mut Simulation, line: &str, input: &str) -> 
         ["operator", "restarts"] => simulation.restart(),
         [
             "agent" | "API" | "static" | "file" | "machine" | "machines" | "etcd" | "pod"
-            | "kubelet" | "kube-proxy" | "node",
+            | "kubelet" | "kube-proxy" | "node" | "volume",
             ..,
         ] => {
             let mut world = simulation.world.lock();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::Method;
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use seedbed::machine::MachinePod;
 use seedbed::machine::virtual_ip::FORWARDER;
 use serde_json::{Value, json};
@@ -14,16 +14,13 @@ use sha2::{Digest, Sha256};
 use crate::api::Failure;
 use crate::etcd::Etcd;
 use crate::seed::Seed;
-use crate::store::{Id, Store, items};
-use crate::workload::Workload;
+use crate::store::{Id, Store};
+use crate::workload::{GRACE, Workload};
 use crate::world::World;
 
 pub const VIRTUAL_IP: &str = "198.18.0.10";
 /// Stands for a setting of the API servers with which the operator's pod cannot run, and that no agent has caught.
 pub const LOCK_OUT: &str = "locks-out-the-operator";
-const UNREACHABLE: &str = "node.kubernetes.io/unreachable";
-/// How long a Node stays Ready without a heartbeat.
-const GRACE: SignedDuration = SignedDuration::from_secs(50);
 
 /// The contents of etcd at one time.
 pub struct Data {
@@ -136,6 +133,7 @@ impl World {
 
     /// Lets the kubelets and Kubernetes' controllers work for a moment. Returns whether an operator leads.
     pub fn tick(&mut self) -> bool {
+        self.has_heartbeats = true;
         let has_api = self.run_cluster();
         let leads = self
             .operators_store()
@@ -221,22 +219,8 @@ impl World {
             let renewed = self.workload().store.get(&lease);
             let renewed =
                 renewed.and_then(|it| it.text("/spec/renewTime")?.parse::<Timestamp>().ok());
-            let mut changed = node.json();
-            changed["status"]["conditions"][0] = match renewed.is_some_and(|it| now < it + GRACE) {
-                true => json!({"type": "Ready", "status": "True"}),
-                false => {
-                    json!({"type": "Ready", "status": "Unknown", "message": "Kubelet stopped posting node status."})
-                }
-            };
-            let mut taints = items(&changed["spec"]["taints"]).to_vec();
-            taints.retain(|taint| taint["key"] != UNREACHABLE);
-            if changed["status"]["conditions"][0]["status"] == "Unknown" {
-                taints.push(json!({"key": UNREACHABLE, "effect": "NoSchedule"}));
-            }
-            if taints != items(&changed["spec"]["taints"]) {
-                changed["spec"]["taints"] = taints.into();
-            }
-            self.workload().store.put(&node.id, changed, now);
+            let is_reachable = renewed.is_some_and(|renewed| now < renewed + GRACE);
+            self.workload().set_reachable(&node, is_reachable, now);
         }
     }
 

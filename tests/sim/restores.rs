@@ -127,7 +127,10 @@ fn an_old_manifest_is_reviewed_and_its_endpoint_proven() {
         assert!(!has_worked);
         assert_says(
             &said,
-            &["! changes the endpoint", "- cp-4 is drained and removed"],
+            &[
+                "! changes the endpoint",
+                "- cp-4 is drained, stopped and erased",
+            ],
         );
 
         user.save(&first);

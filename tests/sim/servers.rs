@@ -124,7 +124,7 @@ impl Servers {
                 let masked = lines("masked", state.is_kubelet_masked.then_some("kubelet"));
                 return masked + &repair(world.machines.get_mut(&name), arguments);
             }
-            include_str!("../../crates/commands/src/deliver/erase.sh") => {
+            seedbed_core::machine::leave::ERASE => {
                 world.machines.remove(&name);
                 state.uploads.clear();
             }

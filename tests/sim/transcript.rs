@@ -11,7 +11,8 @@ use crate::store::{Id, Object, Store, items};
 const TOLD_ELSEWHERE: [&str; 4] = ["conditions", "decisions", "health", "observedGeneration"];
 
 /// Annotations whose changes are shown.
-const SHOWN: [&str; 6] = [
+const SHOWN: [&str; 7] = [
+    names::ANNOTATION_DRAINED,
     names::ANNOTATION_KEEPS_DATA_OF,
     names::ANNOTATION_RELEASE_REQUESTED,
     names::ANNOTATION_RELEASED,

@@ -1,8 +1,9 @@
 //! A workload cluster: its API, and what its kubelets and its controller manager do there.
 //!
-//! Pods end as soon as they are evicted, and kubelets request no serving certificates (`tests/seed/join_security`). Only
-//! `own_seed` has Leases, and Nodes that turn NotReady.
+//! Pods end as soon as they are evicted, if their kubelet runs. Kubelets request no serving certificates
+//! (`tests/seed/join_security`), and only those of `own_seed` renew Leases.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use http::Method;
@@ -12,6 +13,7 @@ use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
 use seedbed::objects::names;
 use seedbed::tokens::NODE_POOL_GROUP;
 use seedbed::tokens::request::{CLIENT_SIGNER, NODES};
+use seedbed_core::out_of_service::turn;
 use seedbed_core::workload::pod_check;
 use serde_json::{Value, json};
 
@@ -21,6 +23,10 @@ use crate::transcript::{Entry, Log};
 
 const REQUEST: &str = "CertificateSigningRequest";
 const TOKEN_PREFIX: &str = "bootstrap-token-";
+
+pub const UNREACHABLE: &str = "node.kubernetes.io/unreachable";
+/// How long a Node stays Ready without a heartbeat.
+pub const GRACE: SignedDuration = SignedDuration::from_secs(50);
 
 /// On a pod that a PodDisruptionBudget protects: what the API server says instead of evicting it.
 const BUDGET: &str = "sim/budget";
@@ -36,6 +42,8 @@ pub struct Workload {
     pub store: Store,
     /// How many certificates were requested.
     requests: usize,
+    /// Since when the kubelet of each of these Nodes has not run.
+    dead: BTreeMap<String, Timestamp>,
 }
 
 fn node_id(name: &str) -> Id {
@@ -69,18 +77,108 @@ impl Workload {
             return Ok(answer);
         }
         match request.subresource.as_deref() {
-            Some("eviction") => return self.evict(&request.id, log),
+            Some("eviction") => return self.evict(&request.id, now, log),
             Some("approval") => {
                 request.body["status"]["conditions"][0]["lastUpdateTime"] = json!(now)
             }
             _ => {}
+        }
+        let is_graceful =
+            request.method == Method::DELETE && request.body["gracePeriodSeconds"] != 0;
+        if is_graceful && request.id.kind == "Pod" && self.leave_to_kubelet(&request.id, now) {
+            return Ok(respond(
+                200,
+                self.store.get(&request.id).unwrap().bytes(false),
+            ));
         }
         let change = request.write(&mut self.store, now)?;
         tell(&request, &change, log);
         Ok(request.written(&change))
     }
 
-    fn evict(&mut self, id: &Id, log: &mut Log) -> Result<Response, Failure> {
+    /// Marks a pod as being deleted, if no kubelet is there to end it. Returns whether that is so.
+    fn leave_to_kubelet(&mut self, id: &Id, now: Timestamp) -> bool {
+        let is_stranded = |pod: &Arc<Object>| {
+            pod.text("/spec/nodeName")
+                .is_some_and(|node| self.dead.contains_key(node))
+        };
+        let Some(pod) = self.store.get(id).filter(is_stranded) else {
+            return false;
+        };
+        let mut ending = pod.json();
+        if ending["metadata"]["deletionTimestamp"].is_null() {
+            ending["metadata"]["deletionTimestamp"] = json!(now + SignedDuration::from_secs(30));
+        }
+        self.store.put(id, ending, now);
+        true
+    }
+
+    /// Notes whether the kubelet of a Node runs. One that does ends the pods that are being deleted.
+    pub fn note_kubelet(&mut self, node: &str, runs: bool, now: Timestamp) {
+        if !runs {
+            self.dead.entry(node.to_owned()).or_insert(now);
+        } else if self.dead.remove(node).is_some() {
+            let ending = self.store.all("Pod").filter(|pod| {
+                pod["spec"]["nodeName"] == node && !pod["metadata"]["deletionTimestamp"].is_null()
+            });
+            for pod in ending.cloned().collect::<Vec<_>>() {
+                self.store.delete(&pod.id);
+            }
+        }
+    }
+
+    /// Marks the Nodes whose kubelets are dead as unreachable, and no others.
+    pub fn mark_dead_nodes(&mut self, now: Timestamp) {
+        for node in Vec::from_iter(self.store.all("Node").cloned()) {
+            let is_dead = self
+                .dead
+                .get(&node.id.name)
+                .is_some_and(|since| now >= *since + GRACE);
+            let mut taints = items(&node["spec"]["taints"]).iter();
+            if is_dead != taints.any(|taint| taint["key"] == UNREACHABLE) {
+                self.set_reachable(&node, !is_dead, now);
+            }
+        }
+    }
+
+    /// Changes the condition and the taints of a Node, as a controller manager does.
+    pub fn set_reachable(&mut self, node: &Object, is_reachable: bool, now: Timestamp) {
+        let mut changed = node.json();
+        let mut taints = items(&changed["spec"]["taints"]).to_vec();
+        taints.retain(|taint| taint["key"] != UNREACHABLE);
+        changed["status"]["conditions"][0] = if is_reachable {
+            json!({"type": "Ready", "status": "True"})
+        } else {
+            taints.push(json!({"key": UNREACHABLE, "effect": "NoSchedule"}));
+            json!({"type": "Ready", "status": "Unknown", "message": "Kubelet stopped posting node status."})
+        };
+        if taints != items(&changed["spec"]["taints"]) {
+            changed["spec"]["taints"] = taints.into();
+        }
+        self.store.put(&node.id, changed, now);
+    }
+
+    /// Gives a Node the taint with which a person says that its machine is off. `None`: there is no such Node.
+    pub fn declare_gone(&mut self, name: &str, now: Timestamp) -> Option<()> {
+        let mut node = self.store.get(&node_id(name))?.json();
+        let mut taints = items(&node["spec"]["taints"]).to_vec();
+        taints.insert(
+            0,
+            json!({"key": names::TAINT_OUT_OF_SERVICE, "effect": "NoExecute"}),
+        );
+        node["spec"]["taints"] = taints.into();
+        self.store.put(&node_id(name), node, now);
+        Some(())
+    }
+
+    /// Stores a volume as Longhorn has them.
+    pub fn put_volume(&mut self, name: &str, robustness: &str, now: Timestamp) {
+        let volume = json!({"apiVersion": "longhorn.io/v1beta2", "kind": "Volume", "status": {"robustness": robustness}});
+        self.store
+            .put(&Id::new("Volume", "longhorn-system", name), volume, now);
+    }
+
+    fn evict(&mut self, id: &Id, now: Timestamp, log: &mut Log) -> Result<Response, Failure> {
         let pod = self
             .store
             .get(id)
@@ -88,7 +186,9 @@ impl Workload {
         if let Some(why) = pod.annotation(BUDGET) {
             return Err(Failure(429, "TooManyRequests", why.to_owned()));
         }
-        self.store.delete(id);
+        if !self.leave_to_kubelet(id, now) {
+            self.store.delete(id);
+        }
         log.say(format!("evicts pod {}/{}", id.namespace, id.name));
         Ok(respond(
             201,
@@ -124,12 +224,14 @@ impl Workload {
         self.store.delete(&node_id(name))
     }
 
-    /// Runs a pod on a Node. `budget` says why it may not be evicted.
+    /// Runs a pod on a Node. `budget` says why it may not be evicted. A name that ends with `-0` is that of a StatefulSet's pod.
     pub fn run_pod(&mut self, pod: &str, node: &str, budget: Option<&str>, now: Timestamp) {
+        let owner = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": "db", "controller": true});
+        let owners = Vec::from_iter(pod.ends_with("-0").then_some(owner));
         let object = json!({
             "apiVersion": "v1",
             "kind": "Pod",
-            "metadata": {"annotations": {BUDGET: budget}},
+            "metadata": {"annotations": {BUDGET: budget}, "ownerReferences": owners},
             "spec": {"nodeName": node, "containers": []},
         });
         self.store.put(&pod_id(pod), object, now);
@@ -303,15 +405,24 @@ fn tell(request: &Request, change: &Change, log: &mut Log) {
                 _ => format!("denies {name}: {}: {}", field("reason"), field("message")),
             }
         }
+        "Lease" if name == turn::LEASE && is_deleted => "returns the turn".to_owned(),
+        "Lease" if name == turn::LEASE => "takes the turn".to_owned(),
         "Node" if is_deleted => format!("deletes Node {name}"),
         "Node" => {
             let (labels, spec) = (&request.body["metadata"]["labels"], &request.body["spec"]);
             match labels.get(names::NODE_LABEL_CORDONED) {
                 _ if request.is_apply() => format!("labels Node {name}"),
+                _ if items(&spec["taints"])
+                    .last()
+                    .is_some_and(|taint| taint["key"] == names::TAINT_OUT_OF_SERVICE) =>
+                {
+                    format!("taints Node {name} as out of service")
+                }
                 // Taints come with labels, which have a line.
                 _ if spec.get("taints").is_some() => return,
                 Some(Value::Null) => format!("lets Node {name} take pods again"),
                 Some(_) => format!("cordons Node {name}"),
+                None if labels.is_null() => format!("notes on Node {name} when its drain began"),
                 None => format!("notes on Node {name}: {labels}"),
             }
         }

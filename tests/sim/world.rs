@@ -30,6 +30,8 @@ pub struct World {
     pub agents_take: Duration,
     /// The API servers on the machines serve the objects of the seed, too.
     pub is_own_seed: bool,
+    /// Kubelets renew Leases, by which [`World::tick`] judges their Nodes.
+    pub has_heartbeats: bool,
     /// A command runs the controllers. The simulation runs them for it.
     pub has_stand_in: bool,
     /// Admission refuses to change objects with this name.
@@ -77,6 +79,7 @@ impl World {
             workloads: BTreeMap::new(),
             agents_take: Duration::ZERO,
             is_own_seed: false,
+            has_heartbeats: false,
             has_stand_in: false,
             denied_name: None,
             has_gone_back: false,
@@ -102,7 +105,15 @@ impl World {
         });
         let config = config.filter(|found| found["data"].get(secret_names::VALUE).is_some());
         let config = config.ok_or("nothing is published for it")?;
-        let unused = Ipv4Addr::new(198, 18, 9, u8::try_from(self.machines.len() + 1).unwrap());
+        let first = u8::try_from(self.machines.len() + 1).unwrap();
+        let mut addresses = (first..).map(|last| Ipv4Addr::new(198, 18, 9, last));
+        let unused = addresses
+            .find(|address| {
+                self.machines
+                    .values()
+                    .all(|machine| machine.address != *address)
+            })
+            .unwrap();
         let leased = self
             .machines
             .get(name)
@@ -239,6 +250,14 @@ impl World {
         );
         if has_signer {
             workload.sign_approved(now);
+        }
+        for (name, machine) in &self.machines {
+            if machine.control_plane.as_deref() == Some(cluster) {
+                workload.note_kubelet(name, machine.is_on && !machine.is_kubelet_stopped, now);
+            }
+        }
+        if !self.has_heartbeats {
+            workload.mark_dead_nodes(now);
         }
         let machines = self.machines.iter_mut();
         for (name, machine) in machines.filter(|(_, one)| {

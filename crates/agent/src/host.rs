@@ -164,6 +164,15 @@ pub(super) fn has_order(settings: &Settings) -> bool {
     settings.state.join(SCRIPT).exists()
 }
 
+/// Fails while an order is waiting, which another one would replace.
+pub(super) fn ensure_idle(settings: &Settings) -> Result<(), ChangeError> {
+    if has_order(settings) {
+        let why = "systemd is busy with another task of the agent";
+        return Err(ChangeError::Later(why.to_owned()));
+    }
+    Ok(())
+}
+
 /// Leaves a script for systemd that runs one command. It deletes itself first: the next one may be that of a change.
 pub(super) fn order(settings: &Settings, command: &str) -> io::Result<PathBuf> {
     let script = settings.state.join(SCRIPT);

@@ -11,8 +11,9 @@
 //! That process also writes the files that may be anywhere (`host_files`), upgrades containerd (`runtime`), points a
 //! kubelet at another endpoint (`rebind`), and reboots (`reboot`). `rejoin` starts a new etcd
 //! member on an old disk, `restore` founds etcd anew, `backups` keeps encrypted backups, `last_line` says why something has
-//! ended, `member` says why etcd does not start, `node` brings a deleted Node back, and `virtual_ip` starts the process for a
-//! shared address. `failover` marks the pods of dead machines. `pod_check` is no part of the agent, but runs from its image.
+//! ended, `member` says why etcd does not start, `node` brings a deleted Node back, `leave` stops and erases a machine that
+//! leaves, and `virtual_ip` starts the process for a shared address. `failover` marks the pods of dead machines. `pod_check` is no
+//! part of the agent, but runs from its image.
 //!
 //! Apart from backups, the agent never reveals the content of a file and writes only files of the machine config. It connects to
 //! nothing but the static pods of its machine, a new endpoint of its cluster (`reach`), and the ports of kubelets (`failover`).
@@ -55,6 +56,7 @@ cfg_select! {
         mod image;
         mod journal;
         mod last_line;
+        mod leave;
         mod member;
         mod node;
         mod old_pods;

@@ -13,11 +13,7 @@ pub(super) fn register(settings: &Settings, machine: &[u8]) -> Result<(), Change
     if let Some(other) = Journal::read(&settings.state, &[]).restarting() {
         return Err(Refusal::Busy(other.name.clone()).into());
     }
-    if host::has_order(settings) {
-        return Err(ChangeError::Later(
-            "systemd is busy with another task of the agent".to_owned(),
-        ));
-    }
+    host::ensure_idle(settings)?;
     tracing::info!("restarting the kubelet and its pods, because the Node is gone");
     Ok(host::order(settings, REGISTER).map(drop)?)
 }

@@ -27,6 +27,7 @@ use crate::changes::{ChangeError, read_once};
 use crate::clock::Clock;
 use crate::machine::backups::ROUTE as BACKUPS;
 use crate::machine::host::{HostChange, HostReport};
+use crate::machine::leave::ROUTE as LEAVE;
 use crate::machine::member::ROUTE as MEMBER;
 use crate::machine::node::ROUTE as NODE;
 use crate::machine::quota::{QuotaOrder, ROUTE as QUOTA};
@@ -36,8 +37,8 @@ use crate::machine::{
 };
 use crate::report::TooManyFiles;
 use crate::{
-    change_end, changes, disk, gates, host, listen, member, node, pause, reach, reboot, rejoin,
-    report, restart, restore, runtime, tls, update,
+    change_end, changes, disk, gates, host, leave, listen, member, node, pause, reach, reboot,
+    rejoin, report, restart, restore, runtime, tls, update,
 };
 
 /// Pause before a change that the file system has stopped is tried again.
@@ -114,6 +115,12 @@ pub async fn run(settings: &Settings, shutdown: CancellationToken) -> Result<(),
         tracing::warn!(%error, "cannot resume an update of the agent");
     }
     reboot::forget(settings);
+    // A new agent on trial has no port of its own.
+    if settings.listen.port() != 0
+        && let Err(error) = leave::forget(settings)
+    {
+        tracing::warn!(%error, "cannot note that the machine runs again");
+    }
     // Not a task of the runtime, which would wait for it at the end.
     let own = settings.clone();
     std::thread::spawn(move || reboot::learn(&own));
@@ -258,6 +265,7 @@ pub fn routes(agent: Arc<Agent>) -> Router {
         .route("/v1/changes/end", get(change_end::get))
         .route("/v1/confirmations", post(post_confirmation))
         .route("/v1/rejoin", post(post_rejoin))
+        .route(LEAVE, get(get_leave).post(post_leave))
         .route(MEMBER, get(get_member))
         .route(NODE, post(post_node))
         .route(QUOTA, post(post_quota))
@@ -406,6 +414,20 @@ async fn post_confirmation(State(agent): State<Arc<Agent>>, body: Bytes) -> Resp
 
 async fn post_node(State(agent): State<Arc<Agent>>, body: Bytes) -> Response {
     take(agent, move |settings, _| node::register(settings, &body)).await
+}
+
+async fn get_leave(State(agent): State<Arc<Agent>>) -> Result<String, (StatusCode, String)> {
+    let report = agent.work(|settings| Ok::<_, ChangeError>(leave::report(settings)));
+    as_json(report.await)
+}
+
+async fn post_leave(State(agent): State<Arc<Agent>>, body: Bytes) -> Response {
+    take(agent, move |settings, _| {
+        let order = serde_json::from_slice(&body);
+        let order = order.map_err(|error| ChangeError::Unreadable(error.to_string()))?;
+        leave::take(settings, &order)
+    })
+    .await
 }
 
 async fn post_quota(State(agent): State<Arc<Agent>>, body: Bytes) -> Response {

@@ -12,8 +12,9 @@ use sha2::{Digest, Sha256};
 use tokio::time::sleep;
 
 use super::journal::Journal;
-use super::{Agent, Settings, disk, host};
+use super::{Agent, Settings, disk, host, leave};
 use crate::domain::shell_word;
+use crate::machine::leave::LeaveState;
 use crate::machine::virtual_ip::{FORWARDER, SETTINGS};
 
 /// Names in the agent's state folder: of the copy, and of what systemd has said to the last start.
@@ -31,7 +32,8 @@ impl Agent {
             let has_work = [SETTINGS, FORWARDER]
                 .iter()
                 .any(|path| Path::new(path).exists());
-            if has_work && !(is_copied && runs(&copy)) {
+            let is_leaving = leave::state(&self.settings) != LeaveState::Running;
+            if has_work && !is_leaving && !(is_copied && runs(&copy)) {
                 let start = move |settings: &Settings| start(settings, is_copied);
                 match Arc::clone(&self).work(start).await {
                     Ok(()) => is_copied = true,

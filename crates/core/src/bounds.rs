@@ -198,6 +198,7 @@ bounds! {
         "the list ends there";
     NodesByName = 512 Items, "Nodes that are read by name in one reconcile, in addition to a list",
         "the others are read in a later reconcile";
+    AwaitedObjects = 20_000 Items, "objects of one entry of `rollout.waitFor`", "the next Node waits; `status.turn` says so";
     PodsOfNode = 1_024 Items, "pods that are evicted from one Node in one reconcile",
         "the others are evicted in a later reconcile";
 

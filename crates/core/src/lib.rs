@@ -30,6 +30,8 @@ pub mod membership;
 #[path = "../../../tests/support/minimal.rs"]
 mod minimal;
 pub mod objects;
+#[doc(hidden)]
+pub mod out_of_service;
 pub mod pki;
 pub mod resolve;
 pub mod rollout;

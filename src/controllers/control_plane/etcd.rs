@@ -9,7 +9,7 @@ use kube::ResourceExt;
 use seedbed_clients::kube_ext::owner;
 use seedbed_clients::workload::Origin;
 use seedbed_core::conditions::STALLED;
-use seedbed_core::crd::{self, EtcdCluster, EtcdClusterSpec};
+use seedbed_core::crd::{self, EtcdCluster, EtcdClusterSpec, LeavingStage as Stage};
 use seedbed_core::domain::{self, EtcdCredentials, KubeVersion, NodeName};
 use seedbed_core::machine::Wanted;
 use seedbed_core::objects::secrets::etcd_user;
@@ -114,8 +114,8 @@ fn founders_first(
         .collect()
 }
 
-/// Annotations that tell the EtcdCluster which machines a person has reimaged, which one a rollout gives up, and how long an
-/// API server takes to stop.
+/// Annotations that tell the EtcdCluster which machines a person has reimaged, which one a rollout gives up, which ones are
+/// drained, and how long an API server takes to stop.
 fn announced(
     object: &crd::ControlPlane,
     resolved: &domain::ControlPlane,
@@ -127,7 +127,11 @@ fn announced(
     let delay = delay
         .as_deref()
         .map(|delay| (names::ANNOTATION_REMOVAL_DELAY, delay));
-    let marks = reimaged.into_iter().chain(given_up).chain(delay);
+    let drained = drained(object);
+    let drained = drained
+        .as_deref()
+        .map(|machines| (names::ANNOTATION_DRAINED, machines));
+    let marks = [reimaged, given_up, drained, delay].into_iter().flatten();
     let announced = marks.map(|(key, value)| (key.to_owned(), value.to_owned()));
     let announced: BTreeMap<String, String> = announced.collect();
     (!announced.is_empty()).then_some(announced)
@@ -138,12 +142,27 @@ fn given_up(object: &crd::ControlPlane) -> Option<&str> {
     object.status.as_ref()?.rollout.as_ref()?.given_up()
 }
 
-/// Whether the ControlPlane's own EtcdCluster, if it has one, knows which member a rollout gives up, or that it gives up none.
-pub fn knows_given_up(object: &crd::ControlPlane, etcd: Option<&EtcdCluster>) -> bool {
+/// The machines whose members wait for nothing any more. `None`: no API server has ever been ready, so there are no pods to move.
+fn drained(object: &crd::ControlPlane) -> Option<String> {
+    let status = object
+        .status
+        .as_ref()
+        .filter(|status| status.version.is_some())?;
+    let drained = status.out_of_service.iter().filter(|row| {
+        let is_empty = matches!(row.stage, Stage::Drained | Stage::Deleting | Stage::Deleted);
+        is_empty && row.member.is_some()
+    });
+    Some(Vec::from_iter(drained.map(|row| row.name.as_str())).join(","))
+}
+
+/// Whether the ControlPlane's own EtcdCluster, if it has one, knows what the status says: which member a rollout gives up, and
+/// which machines are drained.
+pub fn knows_status(object: &crd::ControlPlane, etcd: Option<&EtcdCluster>) -> bool {
     let own = etcd.filter(|etcd| owner::is_controlled_by(&etcd.metadata, object));
     own.is_none_or(|etcd| {
-        let told = etcd.annotations().get(names::ANNOTATION_GIVEN_UP);
-        told.map(String::as_str) == given_up(object)
+        let announced = |key: &str| etcd.annotations().get(key).map(String::as_str);
+        announced(names::ANNOTATION_GIVEN_UP) == given_up(object)
+            && announced(names::ANNOTATION_DRAINED) == drained(object).as_deref()
     })
 }
 
@@ -186,6 +205,7 @@ pub fn restored(stored: &EtcdCluster, desired: EtcdCluster) -> Option<EtcdCluste
     for key in [
         names::ANNOTATION_REIMAGED,
         names::ANNOTATION_GIVEN_UP,
+        names::ANNOTATION_DRAINED,
         names::ANNOTATION_REMOVAL_DELAY,
     ] {
         // Somebody may have announced a machine on the EtcdCluster itself. That stays until the members are replaced, and is

@@ -1,5 +1,5 @@
-//! Cleans up what deleted NodePools have left in the workload cluster: tokens at once, Nodes after a drain. NodePools have no
-//! finalizer, so labels in the workload cluster tell what is left. The ControlPlane cleans up whenever its API server answers.
+//! Cleans up what deleted NodePools have left in the workload cluster: revokes their tokens, and finds their Nodes for
+//! `departures`. NodePools have no finalizer, so labels in the workload cluster tell what is left.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,14 +9,11 @@ use kube::{Client, Resource, ResourceExt};
 use seedbed_clients::kube_ext::call::CallError;
 use seedbed_clients::workload;
 use seedbed_clients::workload::Labelled;
-use seedbed_clients::workload::drain_rules::{DrainLimit, Unfinished, counted_from};
-use seedbed_core::conditions::EventReason;
 use seedbed_core::crd::ControlPlane;
-use seedbed_core::crd::OnDrainTimeout;
 use seedbed_core::objects::names;
 
 use super::memory::Context;
-use super::plan::leftovers::{Standing, Step, rests, step};
+use super::plan::leftovers::{Standing, Step, Strays, rests, settings, step};
 use crate::error::Error;
 use crate::node_steps::until_deadline;
 
@@ -24,19 +21,20 @@ use crate::node_steps::until_deadline;
 const PERIOD: Duration = Duration::from_secs(300);
 /// Concurrent calls.
 const CALLS_AT_ONCE: usize = 8;
+/// Nodes that one reconcile looks at. The others follow once these are gone.
+const NODES_AT_ONCE: usize = 64;
 
 /// What is still left.
 #[derive(Debug, Default)]
 pub struct Left {
-    /// Nodes that are being removed, with what each waits for.
-    pub leaving: Vec<String>,
-    /// The first of them whose drain only a person can end.
-    pub held_drain: Option<String>,
+    pub strays: Strays,
+    /// What the Nodes wait for that are not among these yet.
+    pub resting: Vec<String>,
     /// What went wrong, for people.
     pub problems: Vec<String>,
 }
 
-/// Revokes tokens and takes the next step for Nodes of deleted pools.
+/// Revokes the tokens of deleted pools, and finds their Nodes.
 pub async fn take_back(
     object: &ControlPlane,
     client: &Client,
@@ -47,10 +45,11 @@ pub async fn take_back(
     let (namespace, name) = (object.namespace().unwrap_or_default(), object.name_any());
     let gone = context.known_pools.count(&namespace);
     let swept = context.memory.swept.unless_due(now, PERIOD, object);
-    if swept.is_some_and(|swept| *swept == gone) {
-        return Ok(Left::default());
-    }
     let mut left = Left::default();
+    if swept.is_some_and(|swept| *swept == gone) {
+        left.strays.are_known = true;
+        return Ok(left);
+    }
     // List tokens and Nodes before the pools: a pool exists before anything is made for it.
     let (tokens, nodes) = match labelled(client, &uid).await {
         Ok(found) => found,
@@ -65,6 +64,7 @@ pub async fn take_back(
         left.problems.push(workload::unread_nodes(label, &uid));
     }
     let (tokens, nodes) = (tokens.found, nodes.found);
+    left.strays.are_known = left.problems.is_empty();
     let mut known = Standing::default();
     for pool in context.known_pools.existing(&namespace) {
         known.add(pool, &name);
@@ -73,7 +73,7 @@ pub async fn take_back(
     if !known.has_all(&tokens, &nodes) {
         // If the ControlPlane is being deleted, its pools may be as well, but its machines have to keep running.
         if context.still_wanted(object).await?.is_none() {
-            return Ok(left);
+            return Ok(Left::default());
         }
         let standing = standing(object, context).await?;
         let sweep = Sweep {
@@ -84,9 +84,9 @@ pub async fn take_back(
             context,
         };
         sweep.revoke(standing.stray_tokens(tokens), &mut left).await;
-        sweep.drain(standing.stray_nodes(nodes), &mut left).await;
+        sweep.sort(standing.stray_nodes(nodes), &mut left).await;
     }
-    if left.leaving.is_empty() && left.problems.is_empty() {
+    if left.strays.names().next().is_none() && left.resting.is_empty() && left.problems.is_empty() {
         context.memory.swept.put(Arc::new(gone), now);
     }
     Ok(left)
@@ -142,82 +142,62 @@ impl Sweep<'_> {
         left.problems.extend(failed);
     }
 
-    /// Takes the next step for each Node.
-    async fn drain(&self, nodes: Vec<String>, left: &mut Left) {
-        let count = nodes.len();
-        if count == 0 {
-            return;
-        }
-        let clock = &self.context.clock;
-        let watched = self.context.memory.leaving.note(clock.monotonic());
-        let steps = nodes.into_iter().map(|node| self.step(node, watched));
-        let steps: Vec<_> = steps.collect();
-        let done = until_deadline(steps, clock).await;
-        if done.len() < count {
-            let further = count - done.len();
-            left.leaving.push(format!("{further} further Nodes"));
-        }
-        let held = done.iter().flatten().filter(|node| node.is_held);
-        left.held_drain = held.map(|node| &node.why).min().cloned();
-        left.leaving
-            .extend(done.into_iter().flatten().map(|node| node.why));
-        left.leaving.sort();
-    }
-
-    /// Takes the next step for a Node. Returns what it waits for; `None` once it is gone.
-    async fn step(&self, name: String, watched: Duration) -> Option<Unfinished> {
-        match self.try_step(&name, watched).await {
-            Ok(left) => left.map(|left| Unfinished {
-                why: format!("Node {name} of a deleted NodePool {}", left.why),
-                ..left
-            }),
-            Err(error) => Some(format!("Node {name} of a deleted NodePool: {error}").into()),
-        }
-    }
-
-    async fn try_step(
-        &self,
-        name: &str,
-        watched: Duration,
-    ) -> Result<Option<Unfinished>, CallError> {
-        let client = self.client;
-        let Some(node) = workload::node(client, name).await? else {
-            return Ok(None);
+    /// Finds out which Nodes are due, and which still rest.
+    async fn sort(&self, mut nodes: Vec<String>, left: &mut Left) {
+        let rows = || {
+            self.object
+                .status
+                .iter()
+                .flat_map(|status| &status.out_of_service)
         };
-        let now = self.context.clock.steady();
-        match step(&node, self.uid, self.standing, now) {
-            Step::Leave => Ok(None),
-            Step::Note(from) => {
-                let label = from.as_second().to_string();
-                workload::note(client, &node, names::NODE_LABEL_DRAIN_FROM, &label).await?;
-                Ok(Some(rests(from).into()))
-            }
-            Step::Rest(until) => Ok(Some(rests(until).into())),
-            Step::Drain { since, timeout } => {
-                let since = counted_from(since, timeout, now, watched);
-                let waits = node.labels().contains_key(names::NODE_LABEL_DRAIN_WAITS);
-                let then = if waits {
-                    OnDrainTimeout::Wait
-                } else {
-                    OnDrainTimeout::Delete
-                };
-                match workload::drain_pass(client, &node, DrainLimit { timeout, then }, since, now)
-                    .await?
-                {
-                    Some(left) => Ok(Some(Unfinished {
-                        why: format!("is being drained: {}", left.why),
-                        ..left
-                    })),
-                    None => {
-                        let event = EventReason::NodeDeleted.event(format!(
-                            "Node {name}, whose NodePool was deleted, is drained and deleted"
+        nodes.sort_by_cached_key(|name| (rows().all(|row| row.name != *name), name.clone()));
+        let further = nodes.split_off(nodes.len().min(NODES_AT_ONCE)).len();
+        let steps = nodes
+            .iter()
+            .map(|name| async move { (name, self.step(name).await) });
+        let mut done = until_deadline(steps.collect(), &self.context.clock).await;
+        left.strays.are_known &= done.len() == nodes.len();
+        done.sort_by_key(|(name, _)| *name);
+        for (name, step) in done {
+            match step {
+                Ok(None | Some((Step::Leave, _))) => {}
+                Ok(Some((Step::TakeOut, _))) => drop(left.strays.due.insert(name.clone())),
+                Ok(Some((Step::Note(until) | Step::Rest(until), pool))) => {
+                    if self.standing.deleted.contains(&pool) {
+                        left.resting.push(format!(
+                            "Node {name} of a deleted NodePool {}",
+                            rests(until)
                         ));
-                        self.context.events.publish(self.object, &event).await;
-                        Ok(None)
+                    } else {
+                        left.strays.unseen.insert(name.clone(), until);
                     }
+                }
+                Err(error) => {
+                    left.strays.are_known = false;
+                    left.problems
+                        .push(format!("Node {name} of a deleted NodePool: {error}"));
                 }
             }
         }
+        if further > 0 {
+            left.resting.push(format!(
+                "{further} further Nodes of deleted NodePools follow"
+            ));
+        }
+    }
+
+    /// The step of a Node, and its pool. Notes on the Node when its rest ends. `None`: it is gone.
+    async fn step(&self, name: &str) -> Result<Option<(Step, String)>, CallError> {
+        let Some(node) = workload::node(self.client, name).await? else {
+            return Ok(None);
+        };
+        let step = step(&node, self.uid, self.standing, self.context.clock.steady());
+        if let Step::Note(from) = step {
+            let label = from.as_second().to_string();
+            workload::note(self.client, &node, names::NODE_LABEL_DRAIN_FROM, &label).await?;
+        }
+        let pool = settings(&node).pool.unwrap_or_default();
+        Ok(Some((step, pool.to_owned())))
     }
 }
 

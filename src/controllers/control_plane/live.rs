@@ -19,6 +19,10 @@ use seedbed_core::rollout::group::{ApiServerState, GroupMachine, NodeState, Role
 use super::checks::Checked;
 use crate::machine_secrets::plan::Revisions;
 
+use super::plan::leftovers::Strays;
+use crate::out_of_service::Outcome;
+use seedbed_core::out_of_service::in_words;
+
 /// What the status says of the keys.
 #[derive(Debug, Default)]
 pub struct Followed {
@@ -42,8 +46,6 @@ pub struct Live {
     pub nodes: Vec<NodeView>,
     /// An API server is ready, but did not give the Nodes in time.
     pub nodes_unread: bool,
-    /// Machines to release whose Node is gone.
-    pub gone: Vec<NodeName>,
     /// kubeadm's objects, and the labels and taints of Nodes, are in place.
     pub objects_in_place: bool,
     /// CoreDNS is outdated, and stays so until kube-proxy has started.
@@ -63,10 +65,11 @@ pub struct Live {
     pub left_behind: Option<String>,
     /// Components without a leader, checked only during a rollout; `None`: all have one.
     pub leaderless: Option<String>,
-    /// Nodes of deleted pools that are being removed, with what each waits for.
-    pub leaving: Vec<String>,
-    /// The first of them whose drain only a person can end.
-    pub held_drain: Option<String>,
+    pub strays: Strays,
+    /// What the Nodes of deleted pools wait for that are not among these yet.
+    pub resting: Vec<String>,
+    /// The machines that are out of service. `None`: the status keeps what it says.
+    pub departures: Option<Outcome>,
     /// Who has the virtual IP.
     pub virtual_ip: Option<VirtualIpStatus>,
     /// Set while the endpoint changes: the record for the status, and what that waits for.
@@ -97,6 +100,23 @@ impl Live {
     /// What a change of the endpoint waits for.
     pub fn endpoint_wait(&self) -> Option<&Cause> {
         self.endpoints.as_ref()?.1.as_ref()
+    }
+
+    /// What each machine that leaves is doing, and whether only a person can end that.
+    pub fn leaving(&self) -> Vec<(String, bool)> {
+        let rows = self.departures.iter().flat_map(|outcome| &outcome.rows);
+        let leaving = rows.filter_map(|row| {
+            let name = match &row.pool {
+                Some(_) => format!("Node {} of a deleted NodePool", row.name),
+                None => row.name.clone(),
+            };
+            Some((
+                format!("{name} {}", in_words(row)?),
+                row.blocked == Some(true),
+            ))
+        });
+        let resting = self.resting.iter().map(|text| (text.clone(), false));
+        leaving.chain(resting).collect()
     }
 
     /// Whether any API server is ready.

@@ -14,6 +14,7 @@ use seedbed_core::domain::NodeName;
 use seedbed_core::machine::{LackingFile, MachineSpec};
 use seedbed_core::resolve::control_plane::Resolved;
 use seedbed_core::resolve::fields::user_files;
+use seedbed_core::rollout::turn;
 use tokio::time::timeout;
 
 use super::live::Live;
@@ -27,7 +28,7 @@ use super::plan::upgrade::of_running_release;
 use super::progress::Next;
 use super::publish::ControlPlaneSecrets;
 use super::published::Published;
-use super::{act, catching_up, etcd, images, missing_nodes, next_release, probe};
+use super::{act, catching_up, departures, etcd, images, missing_nodes, next_release, probe};
 use crate::error::{Error, Stop};
 use crate::fair_limit::Permit;
 use crate::machines::Source;
@@ -40,11 +41,7 @@ const HANDSHAKES_PUT_OFF: Duration = Duration::from_secs(600);
 
 /// Probes the machines, except right after the first publication of their configs: none can have booted yet, and the status
 /// should report the configs without delay.
-pub async fn probe_machines(
-    published: &Published<'_>,
-    to_release: &[NodeName],
-    permit: &mut Permit,
-) -> Result<Live, Error> {
+pub async fn probe_machines(published: &Published<'_>, permit: &mut Permit) -> Result<Live, Error> {
     let (object, context, found) = (published.object, published.context, published.found);
     let unprobed = Live {
         revisions: found.revisions.clone(),
@@ -79,7 +76,7 @@ pub async fn probe_machines(
         };
         let changing = |name: &NodeName| is_changing || lacks_kubelet(name);
         let (probed, answers) = futures::join!(
-            probe::probe(object, &served, found, origins, to_release, context),
+            probe::probe(object, &served, found, origins, context),
             driver.ask_agents(&listed, &found.wanted, &changing)
         );
         let mut live = Live {
@@ -127,6 +124,7 @@ fn puts_off_handshakes(published: &Published<'_>, live: &Live) -> bool {
 pub async fn roll_out(
     published: &Published<'_>,
     live: &mut Live,
+    to_release: &[NodeName],
     permit: &mut Permit,
 ) -> Result<Option<Box<Next>>, Error> {
     let (object, etcd, context) = (published.object, published.etcd, published.context);
@@ -134,28 +132,44 @@ pub async fn roll_out(
     let source = Probed { published, live };
     let pause = Vec::from_iter(removal::pause(etcd, live));
     driver.take(&group, &pause, &source, permit).await?;
-    act::release(object, &live.gone, context).await?;
     let Some(marks) = act::marks(object, context).await? else {
         return Ok(None);
     };
     let missing = missing_nodes::due(published, live, &group, &marks);
     driver.take(&group, &missing, &source, permit).await?;
-    if rotation::awaits_copy(object, &published.found.keys, live) {
-        return Ok(None);
-    }
     let times = (context.clock.now(), context.clock.steady());
-    let policy = policy(
-        object,
-        published.resolved,
-        etcd,
-        live,
-        &group,
-        &marks,
-        times,
-    );
+    let may_roll_out = !rotation::awaits_copy(object, &published.found.keys, live);
+    let policy = may_roll_out.then(|| {
+        policy(
+            object,
+            published.resolved,
+            etcd,
+            live,
+            &group,
+            &marks,
+            times,
+        )
+    });
+    let facts = policy.as_ref().map(|policy| &policy.facts);
+    let departures = Box::pin(departures::advance(
+        published, live, &marks, to_release, facts,
+    ));
+    let departures = permit.while_waiting(departures).await?;
+    let Some(mut policy) = policy else {
+        live.departures = departures;
+        return Ok(None);
+    };
+    let awaited_turn = match &departures {
+        Some(departures) => departures.rollout_waits.clone(),
+        None => turn::need(&policy.facts)
+            .wants_next
+            .then(|| "the Nodes cannot be read".to_owned()),
+    };
+    policy.facts.unprepared = policy.facts.unprepared.or(awaited_turn);
     let rolled = driver.roll_out(&group, &live.answers, &policy, &source, permit);
     let rolled = Box::pin(rolled).await?;
     live.answers.attempts = rolled.attempts;
+    live.departures = departures;
     Ok(Some(Box::new(Next {
         decision: rolled.decision,
         standing: rolled.standing,

@@ -20,7 +20,8 @@ use crate::kept;
 use crate::machine_secrets::plan::{HeldBack, Revisions};
 use crate::machines::agents::AgentTrust;
 use crate::machines::{Desired, MachineMemory};
-use crate::memory::{Expiring, Watched};
+use crate::memory::Expiring;
+use crate::out_of_service;
 use crate::published_spec::Uptake;
 use crate::requeue::StatusChange;
 use crate::unchanged::Unchanged;
@@ -36,8 +37,7 @@ pub struct Memory {
     pub put_off: Expiring<Option<i64>>,
     /// Nothing was left of deleted node pools. The text changes when another one is deleted.
     pub swept: Expiring<String>,
-    /// How long the Nodes of deleted pools have been watched.
-    pub leaving: Watched,
+    pub departures: out_of_service::Memory,
     /// Where to resume the lists of kubelets' certificate requests.
     pub requests: Expiring<Resume>,
     pub machines: MachineMemory,

@@ -9,6 +9,7 @@ mod addon_rows;
 mod addons;
 mod catching_up;
 mod checks;
+mod departures;
 mod endpoint;
 mod etcd;
 mod images;
@@ -191,9 +192,15 @@ async fn look_after(
         found,
         context,
     };
-    let mut live = probe_machines(&published, &prepared.to_release, permit).await?;
+    let mut live = probe_machines(&published, permit).await?;
     live.is_self_hosted = context.dialer().is_own_cluster(&found.trust.ca_pem);
-    let rollout = Box::pin(roll_out(&published, &mut live, permit)).await?;
+    let rollout = Box::pin(roll_out(
+        &published,
+        &mut live,
+        &prepared.to_release,
+        permit,
+    ))
+    .await?;
     let cluster = match &observed.etcd {
         Some(etcd) => etcd.status.as_ref().and_then(|it| it.cluster_id.as_deref()),
         None => Some(""),
@@ -214,8 +221,9 @@ async fn look_after(
     live.checked = permit.while_waiting(checked).await;
     let (memory, now) = (&context.memory.machines, context.clock.monotonic());
     let age = found.agents.as_ref().map(|_| memory.age_of_reports(now));
-    let longest = requeue::longest(age.unwrap_or_default())
-        .min(live.checked.requeue.unwrap_or(Duration::MAX));
+    let of_departures = live.departures.as_ref().and_then(|outcome| outcome.requeue);
+    let longest = [live.checked.requeue, of_departures].into_iter().flatten();
+    let longest = longest.fold(requeue::longest(age.unwrap_or_default()), Duration::min);
     let busy_agent = machines::busy_agent(&published, &live);
     let probed = Probed {
         live,

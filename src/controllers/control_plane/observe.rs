@@ -16,7 +16,7 @@ use seedbed_core::pki::{Ca, secret_names};
 use seedbed_core::resolve::control_plane::{ReferencedData, references};
 use seedbed_core::rollout::wave::agent_image;
 
-use super::etcd::knows_given_up;
+use super::etcd::knows_status;
 use super::memory::{self, InOrder};
 use crate::context::Context;
 use crate::error::Error;
@@ -114,7 +114,7 @@ pub async fn unchanged(
     if !holds.await?
         || published != Some(&known.found.published)
         || agent_image(object, None) != known.found.agent_image.as_deref()
-        || !knows_given_up(object, etcd.as_ref())
+        || !knows_status(object, etcd.as_ref())
         || Uptake::of_control_plane(object) != known.found.uptake
     {
         return Ok(None);

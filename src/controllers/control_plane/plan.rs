@@ -3,6 +3,7 @@
 //! The founding is recorded before anything that refers to it is published.
 
 mod alone;
+pub mod departures;
 pub mod endpoint;
 pub mod leftovers;
 mod missing;

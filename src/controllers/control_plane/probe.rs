@@ -11,7 +11,7 @@ use kube::Client;
 use seedbed_clients::kube_ext::call::CallError;
 use seedbed_clients::kube_ext::events::EventSpec;
 use seedbed_clients::workload;
-use seedbed_clients::workload::{Applied, Drained, NodeMarks, NodeView, Origin, Readiness, Resume};
+use seedbed_clients::workload::{Applied, NodeMarks, NodeView, Origin, Readiness, Resume};
 use seedbed_core::conditions::{EventReason, READY, is_true};
 use seedbed_core::crd::ControlPlane as ControlPlaneObject;
 use seedbed_core::domain::{CaKeyPlacement, ControlPlane, KubeVersion, Machine, NodeName};
@@ -53,14 +53,13 @@ impl Live {
 }
 
 /// Probes every serving machine at its own address, and updates the workload cluster through the first API server that is
-/// ready. Does not use the endpoint, whose load balancer may not exist yet. Deletes the Nodes of machines `to_release`.
-/// `origins` has what each machine joins with.
+/// ready. Does not use the endpoint, whose load balancer may not exist yet. `origins` has
+/// what each machine joins with.
 pub async fn probe(
     object: &ControlPlaneObject,
     control_plane: &ControlPlane,
     found: &InOrder,
     mut origins: BTreeMap<String, Origin>,
-    to_release: &[NodeName],
     context: &Context<'_>,
 ) -> Result<Live, Error> {
     let status = object.status.as_ref();
@@ -119,16 +118,10 @@ pub async fn probe(
                 Err(Stop::Failed(error)) => return Err(error),
             }
         }
-        for machine in to_release {
-            match workload::remove_node(&client, machine).await {
-                Ok(Drained::Gone) => live.gone.push(machine.clone()),
-                Ok(Drained::Waiting(why)) => live.problems.push(format!("Node {machine}: {why}")),
-                Err(error) => live.problems.push(format!("Node {machine}: {error}")),
-            }
-        }
         let left = leftovers::take_back(object, &client, context).await?;
         live.problems.extend(left.problems);
-        (live.leaving, live.held_drain) = (left.leaving, left.held_drain);
+        live.strays = left.strays;
+        live.resting = left.resting;
     }
     Ok(live)
 }

@@ -66,7 +66,7 @@ fn by_progress(facts: &Facts<'_>, status: &ControlPlaneStatus, stable_for: Durat
     if step_in_place(status).is_some_and(|step| Some(step) != before) {
         return RECORDED;
     }
-    if !live.leaving.is_empty()
+    if !live.leaving().is_empty()
         || live.endpoints.is_some()
         || live.keys.status.is_some()
         || live.leaderless.is_some()

@@ -32,6 +32,7 @@ use crate::machine_secrets::plan::Blocked;
 use crate::machines::agents::{HAS_NEWER_KEYS, has_newer_keys};
 use crate::machines::rollout_status::{self, Rollout, Standing};
 use crate::machines::status::{agents_connected, in_use, of_kubelets, with_answers};
+use crate::out_of_service::needs_fence;
 use crate::published_spec::Refused;
 use crate::write_status::{Fence, count};
 
@@ -139,12 +140,14 @@ fn backup(facts: &Facts<'_>, stored: &ControlPlaneStatus) -> Option<BackupStatus
 
 /// What a status write has to match. With a rollout plan that is the resource version: an older copy would forget that a
 /// machine has failed.
-pub fn fence(stored: Option<&ControlPlaneStatus>, said: &ControlPlaneStatus) -> Fence {
-    let rollouts = stored.into_iter().chain([said]);
+pub fn fence(stored: Option<&ControlPlaneStatus>, new: &ControlPlaneStatus) -> Fence {
+    let rollouts = stored.into_iter().chain([new]);
     let mut rollouts = rollouts.filter_map(|status| status.rollout.as_ref());
-    match rollouts.any(|rollout| rollout.plan.is_some()) {
-        true => Fence::ResourceVersion,
-        false => Fence::Uid,
+    let rows = stored.map_or(&[][..], |stored| &stored.out_of_service);
+    if rollouts.any(|rollout| rollout.plan.is_some()) || needs_fence(rows, &new.out_of_service) {
+        Fence::ResourceVersion
+    } else {
+        Fence::Uid
     }
 }
 
@@ -185,6 +188,10 @@ fn of_the_machines(
         ..MachineStatus::default()
     });
     status.machines = serving.chain(spare).collect();
+    if let Some(departures) = &live.departures {
+        status.out_of_service.clone_from(&departures.rows);
+        status.turn.clone_from(&departures.turn);
+    }
     status.addons.clone_from(&live.addons);
     status.kubeconfigs.clone_from(&live.kubeconfigs);
     status.failing_pods.clone_from(&live.system.failing_pods);
@@ -299,7 +306,9 @@ fn add_changes(conditions: &mut Conditions, facts: &Facts<'_>, stored: &ControlP
     }
     match facts.progress {
         Progress::Probed(.., probed) => {
-            rollout_status::add_held_drain(conditions, probed.live.held_drain.clone());
+            let mut leaving = probed.live.leaving().into_iter();
+            let blocked = leaving.find_map(|(text, is_blocked)| is_blocked.then_some(text));
+            rollout_status::add_held_drain(conditions, blocked);
             let outdated = outdated_keys(&probed.live);
             let unsaved = unsaved_keys(probed);
             for why in outdated
@@ -396,9 +405,15 @@ fn published(conditions: &mut Conditions, facts: &Facts<'_>, resolved: &Resolved
     let mut machines = control_plane.machines.iter();
     let in_use = machines.any(|machine| is_in_use(machine, live, members));
     lacking.extend(in_use.then(|| IN_USE.to_owned()));
-    let draining =
-        || (!live.leaving.is_empty()).then(|| (Reason::Draining, live.leaving.join("; ")));
-    let changing = changing(etcd).or_else(draining);
+    let leaving: Vec<String> = live.leaving().into_iter().map(|(text, _)| text).collect();
+    let draining = || (!leaving.is_empty()).then(|| (Reason::Draining, leaving.join("; ")));
+    let etcd_status = etcd.and_then(|etcd| etcd.status.as_ref());
+    // A drain says more than that etcd waits for it.
+    let changing = if etcd_status.is_some_and(|status| status.awaited_drain.is_some()) {
+        draining().or_else(|| changing(etcd))
+    } else {
+        changing(etcd).or_else(draining)
+    };
     lacking.extend(changing.iter().map(|(_, text)| text.clone()));
     let text = lacking.join("; ");
     let reason = if lacking.is_empty() {

@@ -1,5 +1,5 @@
-//! Uncordons the Nodes of control-plane machines once their kubelets have restarted. A label on the Node says that this is due,
-//! so it also happens if the status was lost.
+//! Uncordons the Nodes of control-plane machines once their kubelets have restarted, or they are to stay after all. A label on the
+//! Node says that this is due, so it also happens if the status was lost.
 
 use kube::Client;
 use seedbed_clients::workload::{self, NodeView};
@@ -23,7 +23,7 @@ pub async fn uncordon(object: &ControlPlane, client: &Client, nodes: &[NodeView]
     problems
 }
 
-/// Names of the Nodes that Seedbed has cordoned, except that of the machine that is being changed.
+/// Names of the Nodes that Seedbed has cordoned, except those of machines that are being changed or leave.
 fn left_cordoned<'a>(object: &ControlPlane, nodes: &'a [NodeView]) -> Vec<&'a str> {
     let status = object.status.as_ref();
     let rollout = status.and_then(|status| status.rollout.as_ref());
@@ -32,7 +32,13 @@ fn left_cordoned<'a>(object: &ControlPlane, nodes: &'a [NodeView]) -> Vec<&'a st
         .iter()
         .filter(|node| node.labels.contains_key(names::NODE_LABEL_CORDONED));
     let names = cordoned.map(|node| node.name.as_str());
-    names.filter(|name| Some(*name) != changing).collect()
+    let is_leaving = |name: &str| {
+        let mut rows = status.into_iter().flat_map(|status| &status.out_of_service);
+        rows.any(|row| row.name == name && row.stage.is_under_way())
+    };
+    names
+        .filter(|name| Some(*name) != changing && !is_leaving(name))
+        .collect()
 }
 
 #[cfg(test)]

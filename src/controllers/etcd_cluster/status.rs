@@ -16,7 +16,7 @@ use seedbed_core::conditions::{
     ODD_MEMBERS, PAUSED, QUORUM_HEALTHY, READY, RECONCILING, Reason, STALLED, without_probes,
 };
 use seedbed_core::crd::{EtcdCluster, EtcdClusterStatus};
-use seedbed_core::membership::quorum;
+use seedbed_core::membership::{awaited_drain, quorum};
 use seedbed_core::objects::etcd_cluster::{label, owner};
 use seedbed_core::objects::hold::Hold;
 use seedbed_core::objects::{adopted, names};
@@ -111,6 +111,10 @@ pub fn status(
         pending_operation: match membership {
             Some(membership) => membership.pending.clone(),
             None => stored.pending_operation.clone(),
+        },
+        awaited_drain: match membership {
+            Some(membership) => awaited_drain(&membership.facts),
+            None => stored.awaited_drain.clone(),
         },
         decisions: with_new_decisions(&stored.decisions, new_decisions),
         ..stored.clone()

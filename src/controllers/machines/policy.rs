@@ -57,10 +57,11 @@ impl Policy for Quorum {
 
     fn decide(&self) -> (Self::Decision, Vec<Action>) {
         let decision = rollout::next(&self.facts);
-        let action = decision.act.as_ref().map(|act| {
+        let action = decision.act.as_ref().and_then(|act| {
             let step = match act.clone() {
                 Act::Drain { how, since, .. } => Step::Drain { how, since },
-                Act::TakeOut { since, .. } => Step::TakeOut { since },
+                // It leaves like any other machine.
+                Act::TakeOut { .. } => return None,
                 Act::Restart { change, .. } => match self.facts.recorded.step {
                     Some(RolloutStep::Kubelet) => Step::RestartKubelet { change },
                     _ => Step::RestartPods { change },
@@ -69,7 +70,7 @@ impl Policy for Quorum {
                 | Act::AskForWindow { .. }
                 | Act::CloseWindow { .. }) => Step::Mark(mark),
             };
-            Action::new(act.machine(), step)
+            Some(Action::new(act.machine(), step))
         });
         (decision, action.into_iter().collect())
     }
@@ -82,8 +83,6 @@ impl Policy for Quorum {
     ) {
         match decision.act {
             Some(Act::Drain { .. }) => decision.note_drain(done, now),
-            // Once it is out, the next reconcile sees that.
-            Some(Act::TakeOut { .. }) if done.is_err() => decision.note_drain(done, now),
             Some(Act::Restart { .. }) => decision.note_refusal(machine, done.err()),
             _ => {}
         }

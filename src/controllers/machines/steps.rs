@@ -19,7 +19,7 @@ use super::events::Message;
 use super::{Driver, Source};
 use crate::error::{Error, Stop};
 use crate::fair_limit::Permit;
-use crate::machine_secrets::{self, release_machine};
+use crate::machine_secrets;
 use crate::node_steps::until_deadline;
 
 /// A step of a machine. Each may be repeated.
@@ -31,8 +31,6 @@ pub enum Step {
     Drain { how: Drain, since: Timestamp },
     /// Let its Node take pods again.
     Uncordon,
-    /// Drain and delete its Node, and clear its Secrets.
-    TakeOut { since: Timestamp },
     /// Send the files that it reloads by itself.
     Reload,
     /// Send the files for which its static pods restart. The agent knows the `change` by this name.
@@ -132,18 +130,13 @@ impl<K: Resource<DynamicType = ()> + Sync> Driver<'_, K> {
             let found = finished.iter().position(|(done, _)| *done == index);
             let done = match (found.map(|at| finished.swap_remove(at).1), step) {
                 (Some(done), _) => done?,
-                (None, Step::Drain { .. } | Step::TakeOut { .. }) => {
+                (None, Step::Drain { .. }) => {
                     Some(Err("its pods have yet to be evicted".to_owned().into()))
                 }
                 (None, _) => None,
             };
             if let Some(done) = &done {
                 self.log(machine.name, step, done);
-            }
-            if let (Step::TakeOut { .. }, Some(Ok(()))) = (step, &done) {
-                let name = machine.name;
-                let note = format!("machine {name} has no etcd member and no Node any more");
-                Box::pin(release_machine(self.object, name, note, self.context)).await?;
             }
             results.extend(done.map(|done| (machine.name, done)));
         }
@@ -152,8 +145,7 @@ impl<K: Resource<DynamicType = ()> + Sync> Driver<'_, K> {
 
     fn log(&self, machine: &NodeName, step: &Step, done: &Done) {
         // A drain takes several passes, while an agent should accept a step at once.
-        let has_failed =
-            done.is_err() && !matches!(step, Step::Drain { .. } | Step::TakeOut { .. });
+        let has_failed = done.is_err() && !matches!(step, Step::Drain { .. });
         let (machine, step) = (machine.as_str(), format!("{step:?}"));
         let why = done.as_ref().err().map(|left| left.why.as_str());
         let now = self.context.clock.monotonic();
@@ -186,7 +178,7 @@ impl<K: Resource<DynamicType = ()> + Sync> Driver<'_, K> {
                     .await
                     .map_err(Into::into),
             ),
-            (Step::Drain { .. } | Step::Uncordon | Step::TakeOut { .. }, Ok(None)) => {
+            (Step::Drain { .. } | Step::Uncordon, Ok(None)) => {
                 let done = async {
                     let (client, now) = (source.workload()?, self.context.clock.steady());
                     let left = change_node(&client, group, machine, step, source, now).await;
@@ -235,7 +227,7 @@ async fn prepare(
         ..Visit::default()
     };
     let (visit, restart) = match step {
-        Step::Mark(_) | Step::Drain { .. } | Step::Uncordon | Step::TakeOut { .. } => {
+        Step::Mark(_) | Step::Drain { .. } | Step::Uncordon => {
             return Ok(None);
         }
         Step::PauseApiServer { change } => {
@@ -306,21 +298,14 @@ async fn change_node(
     let Some(node) = node else {
         return Ok(None);
     };
-    let (how, since) = match *step {
-        Step::Drain { how, since } => (how, since),
-        Step::TakeOut { since } => {
-            let how = Drain::before_image(group.rollout.drain, machine.repels_pods);
-            (how, since)
-        }
-        _ => return workload::undo_drain(client, node).await.map(|()| None),
-    };
-    let left = match how {
-        Drain::Cordon => workload::cordon(client, node).await.map(|()| None)?,
-        Drain::Evict => workload::vacate_pass(client, node, group.drain_limit, since, now).await?,
-    };
-    if left.is_some() || !matches!(step, Step::TakeOut { .. }) {
-        return Ok(left);
+    match *step {
+        Step::Drain {
+            how: Drain::Cordon, ..
+        } => workload::cordon(client, node).await.map(|()| None),
+        Step::Drain {
+            how: Drain::Evict,
+            since,
+        } => workload::vacate(client, node, group.drain_limit, since, now).await,
+        _ => workload::undo_drain(client, node).await.map(|()| None),
     }
-    let removed = workload::remove_node(client, machine.name).await?;
-    Ok(removed.unfinished())
 }

@@ -17,15 +17,16 @@ use seedbed_core::rollout::group::MachineGroup;
 use super::memory::Context;
 use super::nodes::reconcile_nodes;
 use super::plan::rollout::{group, policy};
-use super::plan::{Facts, Members, Published, Settled, machine};
-use super::progress::Live;
+use super::plan::{Facts, Members, Published, Settled, departures, machine};
+use super::progress::{Leaving, Live};
 use super::rejoin::bootstrap_kubeconfig;
 use crate::error::{Error, Stop};
 use crate::fair_limit::Permit;
 use crate::following;
 use crate::machines::agents::AgentTrust;
 use crate::machines::served::KUBELET_PORT;
-use crate::machines::{Driver, Servers, Source};
+use crate::machines::{Driver, MaxUnavailable, Servers, Source};
+use crate::out_of_service::Departures;
 
 /// Probes the machines of a pool whose Secrets and tokens are in place, reconciles their Nodes, and changes the next ones.
 pub async fn look_after(
@@ -64,12 +65,19 @@ pub async fn look_after(
     let asking = context
         .workloads
         .asking(&facts.workload.uid, &context.clock);
-    let watched = context.memory.nodes.note(context.clock.monotonic());
-    let nodes = reconcile_nodes(client, &published, watched, context).await;
+    let nodes = reconcile_nodes(client, &published, context).await;
     asking.ended();
     drop(asking);
     let group = group(&published);
-    let policy = policy(&published, &group, context.clock.steady(), answers.watched);
+    let mut policy = policy(&published, &group, context.clock.steady(), answers.watched);
+    let leaving = Box::pin(take_out(
+        client,
+        &published,
+        &mut policy,
+        trust.as_ref(),
+        context,
+    ));
+    let leaving = permit.while_waiting(leaving).await?;
     let source = Workers {
         published: &published,
         client,
@@ -83,7 +91,7 @@ pub async fn look_after(
         .as_ref()
         .and_then(following::hash);
     let joined = members.joined.keys().copied();
-    let live = Live::of(&published, settled, nodes, rolled);
+    let live = Live::of(&published, settled, nodes, leaving, rolled);
     Ok(Live {
         without_node: without_node(&group, &live, context).await,
         following: hash
@@ -92,6 +100,47 @@ pub async fn look_after(
         served: driver.served_certificates(&group, &servers).await,
         ..live
     })
+}
+
+/// Takes the next step for the workers that leave, and holds the `policy` unless it is the pool's turn.
+async fn take_out(
+    client: &Client,
+    published: &Published<'_>,
+    policy: &mut MaxUnavailable,
+    trust: Option<&AgentTrust>,
+    context: &Context<'_>,
+) -> Result<Leaving, Error> {
+    let Published { facts, members, .. } = *published;
+    let object = &*facts.observed.object;
+    // This clock ignores changes of the wall clock. To a later process, its times are as good as wall time.
+    let now = context.clock.steady();
+    let names = members.leaving.keys();
+    let draining = names.map(|name| ((*name).to_owned(), facts.drains_from(members, name, now)));
+    let draining = draining.collect();
+    let control_plane = facts.observed.control_plane.as_ref();
+    let driver = Departures {
+        object,
+        cluster: &facts.pool.cluster.name,
+        stored: facts.out_of_service(),
+        stored_turn: object
+            .status
+            .as_ref()
+            .and_then(|status| status.turn.as_ref()),
+        wait_for: control_plane.map_or(&[], |control_plane| {
+            object.spec.wait_for(&control_plane.spec)
+        }),
+        client,
+        trust,
+        memory: &context.memory.departures,
+        context,
+    };
+    let machines = departures::machines(facts, members, &draining, now);
+    let others = departures::others(facts, members, policy.facts.as_ref());
+    let outcome = driver.advance(&machines, others).await?;
+    if let Some(rollout) = &mut policy.facts {
+        rollout.awaited_turn.clone_from(&outcome.rollout_waits);
+    }
+    Ok(Leaving { draining, outcome })
 }
 
 /// Tells workers whose Node was deleted from those that have to be set up, by the kubelet at the address that the Node had.

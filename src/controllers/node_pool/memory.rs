@@ -8,7 +8,7 @@ use super::plan::WorkerConfigs;
 use super::skip::LastReconcile;
 use crate::context::ObjectContext;
 use crate::machines::MachineMemory;
-use crate::memory::{Expiring, Watched};
+use crate::memory::Expiring;
 use crate::requeue::StatusChange;
 
 #[derive(Default)]
@@ -19,8 +19,7 @@ pub struct Memory {
     /// The address of each listed worker, by its name, for when its Node is gone.
     pub addresses: Expiring<BTreeMap<String, IpAddr>>,
     pub machines: MachineMemory,
-    /// How long its Nodes have been watched.
-    pub nodes: Watched,
+    pub departures: crate::out_of_service::Memory,
     /// How the last reconcile left its Secrets.
     pub last: LastReconcile,
     pub status: StatusChange,

@@ -1,18 +1,13 @@
-//! Reconciles the pool's Nodes: labels and taints those that stay, drains and deletes the others.
+//! Reconciles the pool's Nodes: labels and taints them, and uncordons those that stay after all.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
-use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Node;
 use kube::Client;
 use seedbed_clients::kube_ext::events::EventSpec;
 use seedbed_clients::workload;
-use seedbed_clients::workload::drain_rules::{DrainLimit, counted_from};
 use seedbed_clients::workload::{NodeMarks, NodeView};
 use seedbed_core::conditions::EventReason;
 use seedbed_core::crd::OnDrainTimeout;
-use seedbed_core::domain::{NodeName, Worker, rfc3339};
+use seedbed_core::domain::{NodeName, Worker};
 use seedbed_core::objects::names;
 
 use super::plan::{Facts, Published, joined_for, pool_of, revision_of};
@@ -22,22 +17,13 @@ use crate::node_steps::until_deadline;
 /// The outcome for the pool's Nodes.
 #[derive(Default)]
 pub struct Outcome {
-    /// What each Node that is being removed waits for, by name.
-    pub leaving: BTreeMap<String, String>,
-    /// Those of them whose drain only a person can end.
-    pub held_drains: Vec<String>,
-    /// When the drain of each has begun or will begin, by name.
-    pub draining: BTreeMap<String, Timestamp>,
     /// What went wrong, for people.
     pub problems: Vec<String>,
 }
 
-/// Labels and taints the Nodes that stay, and takes the next step in removing the others. `watched` is how long the operator
-/// has watched them without a gap.
 pub async fn reconcile_nodes(
     client: &Client,
     published: &Published<'_>,
-    watched: Duration,
     context: &Context,
 ) -> Outcome {
     let (facts, members) = (published.facts, published.members);
@@ -64,71 +50,7 @@ pub async fn reconcile_nodes(
             outcome.problems.push(format!("Node {name}: {error}"));
         }
     }
-    drain(client, published, watched, &mut outcome, context).await;
     outcome
-}
-
-/// Makes one pass for each Node that is being removed.
-async fn drain(
-    client: &Client,
-    published: &Published<'_>,
-    watched: Duration,
-    outcome: &mut Outcome,
-    context: &Context,
-) {
-    let (facts, members) = (published.facts, published.members);
-    // This clock ignores changes of the wall clock. To a later process, its times are as good as wall time.
-    let now = context.clock.steady();
-    let timeout = facts.pool.drain_timeout;
-    let limit = DrainLimit {
-        timeout,
-        then: facts.observed.object.spec.on_drain_timeout(),
-    };
-    let mut steps = Vec::new();
-    for (name, node) in &members.leaving {
-        let since = facts.drains_from(members, name, now);
-        outcome.draining.insert((*name).to_owned(), since);
-        if since > now {
-            outcome.leaving.insert((*name).to_owned(), rests(since));
-            continue;
-        }
-        let text = "other Nodes have their turn first".to_owned();
-        outcome.leaving.insert((*name).to_owned(), text);
-        let since = counted_from(since, timeout, now, watched);
-        steps.push(async move {
-            let drained = workload::drain_pass(client, node, limit, since, now).await;
-            (*name, drained)
-        });
-    }
-    for (name, drained) in until_deadline(steps, &context.clock).await {
-        let text = match drained {
-            Ok(Some(left)) => {
-                if left.is_held {
-                    outcome.held_drains.push(name.to_owned());
-                }
-                left.why
-            }
-            Err(error) => error.to_string(),
-            Ok(None) => {
-                outcome.leaving.remove(name);
-                outcome.draining.remove(name);
-                let note = format!("Node {name} is drained and deleted");
-                let event = EventReason::NodeDeleted.event(note);
-                context
-                    .events
-                    .publish(&*facts.observed.object, &event)
-                    .await;
-                continue;
-            }
-        };
-        outcome.leaving.insert(name.to_owned(), text);
-    }
-}
-
-/// What the status says about a Node that is not drained before this time.
-pub fn rests(until: Timestamp) -> String {
-    let until = rfc3339(until);
-    format!("not before {until}, because nobody was seen to take it out; list it to keep it")
 }
 
 /// Deletes denied requests whose reason may be over, so that kubelets make new ones.
@@ -220,8 +142,18 @@ pub fn marks_of(published: &Published<'_>, name: NodeName, node: &Node) -> NodeM
     // With these, the ControlPlane removes the Node once this pool is deleted.
     let timeout = facts.pool.drain_timeout.as_secs().to_string();
     labels.insert(names::NODE_LABEL_DRAIN_TIMEOUT.to_owned(), timeout);
-    if facts.observed.object.spec.on_drain_timeout() == OnDrainTimeout::Wait {
-        labels.insert(names::NODE_LABEL_DRAIN_WAITS.to_owned(), String::new());
+    if facts.observed.object.spec.on_drain_timeout() == OnDrainTimeout::Delete {
+        labels.insert(names::NODE_LABEL_DRAIN_DELETES.to_owned(), String::new());
+    }
+    if facts.pool.max_unavailable > 1 {
+        let most = facts.pool.max_unavailable.to_string();
+        labels.insert(names::NODE_LABEL_MAX_UNAVAILABLE.to_owned(), most);
+    }
+    if let Some(agent) = &facts.pool.cluster.agent {
+        labels.insert(
+            names::NODE_LABEL_AGENT_PORT.to_owned(),
+            agent.port.to_string(),
+        );
     }
     let uid = facts.workload.uid.clone();
     labels.insert(names::NODE_LABEL_CONTROL_PLANE.to_owned(), uid);

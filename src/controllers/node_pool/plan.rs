@@ -8,6 +8,7 @@
 mod agents;
 pub mod answers;
 mod configs;
+pub mod departures;
 mod members;
 pub mod release;
 pub mod rollout;
@@ -29,7 +30,7 @@ use kube::ResourceExt;
 pub use members::Members;
 pub use rollout::Published;
 use seedbed_clients::workload::{is_cordoned_by_us, is_leaving};
-use seedbed_core::crd::{ChangingWorker, NodePoolStatus, WorkerStatus};
+use seedbed_core::crd::{ChangingWorker, NodePoolStatus, OutOfService, WorkerStatus};
 use seedbed_core::domain::{NodePool, Problem};
 use seedbed_core::objects::names;
 use seedbed_core::tokens::plan::{self as tokens, Ensure, Renewal, Steps};
@@ -280,12 +281,21 @@ impl<'a> Facts<'a> {
         rollout.map_or(&[][..], |rollout| &rollout.machines)
     }
 
+    /// The rows of `status.outOfService`.
+    pub fn out_of_service(&self) -> &'a [OutOfService] {
+        let observed: &'a Observed = self.observed;
+        let status = observed.object.status.as_ref();
+        status.map_or(&[][..], |status| &status.out_of_service)
+    }
+
     /// Whether the Node of a worker that stays is still cordoned from a drain that nothing continues.
     pub fn is_left_drained(&self, name: &str, node: &Node) -> bool {
         let is_changing = self.changing().iter().any(|entry| entry.name == name);
+        let mut rows = self.out_of_service().iter();
+        let is_out = rows.any(|row| row.name == name && row.stage.is_under_way());
         let was_leaving =
             node.labels().contains_key(names::NODE_LABEL_DRAIN_FROM) || is_leaving(node);
-        !is_changing && (was_leaving || is_cordoned_by_us(node))
+        !is_changing && !is_out && (was_leaving || is_cordoned_by_us(node))
     }
 
     /// When the drain of a Node that leaves has begun, or will begin: at once only if the status shows that the pool had its

@@ -21,7 +21,10 @@ use crate::machine_secrets::plan::Blocked;
 use crate::machines::Rolled;
 use crate::machines::rollout_status::Standing;
 use crate::machines::status::{edited, refusing};
+use crate::out_of_service;
 use crate::published_spec::is_about_the_spec;
+use seedbed_core::crd::OutOfService;
+use seedbed_core::out_of_service::in_words;
 
 /// How far a reconcile got.
 pub enum Progress {
@@ -66,6 +69,13 @@ impl Attempt {
     }
 }
 
+/// The workers that are out of service.
+pub struct Leaving {
+    /// From when each Node that leaves may be drained.
+    pub draining: BTreeMap<String, Timestamp>,
+    pub outcome: out_of_service::Outcome,
+}
+
 /// The present state of the pool's machines.
 #[derive(Default)]
 pub struct Live {
@@ -101,10 +111,9 @@ pub struct Live {
     pub taken: BTreeMap<String, Problem>,
     /// Machines whose release is requested, and whether each is released.
     pub released: BTreeMap<String, bool>,
-    /// Nodes that are being removed, with what each waits for.
+    /// Machines that leave, with what each is doing.
     pub leaving: BTreeMap<String, String>,
-    /// Those of them whose drain only a person can end.
-    pub held_drains: Vec<String>,
+    pub departures: out_of_service::Outcome,
     /// When the drain of each began.
     pub draining: BTreeMap<String, Timestamp>,
     pub revisions: BTreeMap<String, String>,
@@ -120,6 +129,7 @@ impl Live {
         published: &Published<'_>,
         settled: &Settled,
         nodes: Outcome,
+        Leaving { draining, outcome }: Leaving,
         rolled: Rolled<Decision>,
     ) -> Self {
         let (rollout, attempts) = (rolled.decision, &rolled.attempts);
@@ -173,9 +183,9 @@ impl Live {
             elsewhere: elsewhere.collect(),
             taken: facts.taken.clone(),
             released: released.chain(requested).collect(),
-            leaving: nodes.leaving,
-            held_drains: nodes.held_drains,
-            draining: nodes.draining,
+            leaving: leaving(&draining, &outcome.rows),
+            departures: outcome,
+            draining,
             revisions: settled.configs.revisions.clone(),
             next_due: settled.next_due,
             problems: nodes.problems,
@@ -201,6 +211,25 @@ impl Live {
         let texts = lists.map(|(what, names)| format!("{what}: {}", names.join(", ")));
         texts.collect::<Vec<_>>().join("; ")
     }
+}
+
+/// What each machine is doing that leaves, or that has a Node among those that are `draining`.
+fn leaving(
+    draining: &BTreeMap<String, Timestamp>,
+    rows: &[OutOfService],
+) -> BTreeMap<String, String> {
+    let mut leaving: BTreeMap<String, String> = draining
+        .keys()
+        .map(|name| (name.clone(), "is about to leave".to_owned()))
+        .collect();
+    for row in rows {
+        if let Some(doing) = in_words(row) {
+            leaving.insert(row.name.clone(), doing);
+        } else if let Some(doing) = leaving.get_mut(&row.name) {
+            "is unreachable, and keeps its Node until it is declared gone".clone_into(doing);
+        }
+    }
+    leaving
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use crate::requeue::{pause, requeue_stalled};
 
 /// Longest pause while a machine may ask to join, or its token may have been deleted.
 const ATTENTIVE: Duration = Duration::from_secs(15);
-/// Requeue time while a Node is being drained or changed, and soon after a change.
+/// Requeue time while a worker is being changed, and soon after a change.
 const DRAINING: Duration = Duration::from_secs(2);
 
 /// Whether a person or a machine has caused a change of the status. Renewed tokens and certificates do not count: no other
@@ -43,13 +43,21 @@ pub fn unmoved_for(status: &NodePoolStatus, now: Timestamp) -> Duration {
 
 /// Time until the next reconcile if no event comes first. `stable_for` is how long the status has not changed.
 pub fn requeue(progress: &Progress, stable_for: Duration, now: Timestamp) -> Duration {
+    let of_departures = match progress {
+        Progress::Live(live) => live.departures.requeue,
+        Progress::Paused(_) | Progress::Blocked(_) => None,
+    };
+    by_progress(progress, stable_for, now).min(of_departures.unwrap_or(Duration::MAX))
+}
+
+fn by_progress(progress: &Progress, stable_for: Duration, now: Timestamp) -> Duration {
     match progress {
         Progress::Paused(_) => Duration::from_secs(600),
         Progress::Blocked(Blocked::Stalled(problems)) => requeue_stalled(problems),
         Progress::Blocked(Blocked::Awaiting(..)) => {
             pause(Duration::from_secs(3), stable_for).min(ATTENTIVE)
         }
-        Progress::Live(live) if is_busy(live, now) => DRAINING,
+        Progress::Live(live) if is_rolling(live) => DRAINING,
         Progress::Live(live) => {
             let closed = live.closed.as_ref();
             let opens = closed.map_or(Duration::MAX, |closed| closed.lasts(now));
@@ -65,12 +73,9 @@ pub fn requeue(progress: &Progress, stable_for: Duration, now: Timestamp) -> Dur
     }
 }
 
-fn is_busy(live: &Live, now: Timestamp) -> bool {
+fn is_rolling(live: &Live) -> bool {
     let rollout = live.rollout.as_ref();
-    let is_rolling = rollout.is_some_and(|rollout| !rollout.machines.is_empty());
-    // Some Nodes are left alone for an hour first.
-    let rests = |name: &String| live.draining.get(name).is_some_and(|from| *from > now);
-    is_rolling || !live.leaving.keys().all(rests)
+    rollout.is_some_and(|rollout| !rollout.machines.is_empty())
 }
 
 #[cfg(test)]
@@ -114,19 +119,6 @@ mod tests {
         assert_eq!(wait(opens - 100), Duration::from_secs(30));
         assert_eq!(wait(opens - 8), Duration::from_secs(8));
         assert_eq!(wait(opens + 1), Duration::ZERO);
-    }
-
-    /// After a seed was restored, all of its pools may have such Nodes.
-    #[test]
-    fn a_node_that_is_left_alone_for_an_hour_needs_no_attention() {
-        let progress = Progress::Live(Box::new(Live {
-            leaving: [("w-2".to_owned(), String::new())].into(),
-            draining: [("w-2".to_owned(), at(3600))].into(),
-            ..Live::default()
-        }));
-        let wait = |second| requeue(&progress, Duration::from_secs(3600), at(second));
-        assert_eq!(wait(0), Duration::from_secs(30));
-        assert_eq!(wait(3600), DRAINING);
     }
 
     /// The API server may be too busy to answer, or a person has to delete a Node.

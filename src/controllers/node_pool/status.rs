@@ -21,6 +21,7 @@ use super::progress::{Live, Progress};
 use crate::machine_secrets::plan::Blocked;
 use crate::machines::rollout_status::{self, Rollout, Standing};
 use crate::machines::status::{agents_connected, mistimed};
+use crate::out_of_service::needs_fence;
 use crate::write_status::{Fence, count};
 
 const TYPES: &[&str] = &[
@@ -56,14 +57,19 @@ pub fn status(
 
 /// What a status write has to match. While workers are being changed, that is the resource version: the next step depends on
 /// the status, so no older copy may replace it.
-pub fn fence(stored: Option<&NodePoolStatus>, said: &NodePoolStatus) -> Fence {
+pub fn fence(stored: Option<&NodePoolStatus>, new: &NodePoolStatus) -> Fence {
     let changes_workers = |status: &NodePoolStatus| {
         let rollout = status.rollout.as_ref();
         rollout.is_some_and(|rollout| !rollout.machines.is_empty())
     };
-    match stored.is_some_and(changes_workers) || changes_workers(said) {
-        true => Fence::ResourceVersion,
-        false => Fence::Uid,
+    let rows = stored.map_or(&[][..], |stored| &stored.out_of_service);
+    if stored.is_some_and(changes_workers)
+        || changes_workers(new)
+        || needs_fence(rows, &new.out_of_service)
+    {
+        Fence::ResourceVersion
+    } else {
+        Fence::Uid
     }
 }
 
@@ -76,6 +82,8 @@ fn of_the_machines(
     let cluster = &pool.cluster.name;
     status.rollout = live.rollout.clone();
     status.following = live.following.clone();
+    status.out_of_service.clone_from(&live.departures.rows);
+    status.turn.clone_from(&live.departures.turn);
     let draining = live.draining.iter().take(512);
     status.draining = draining
         .map(|(name, since)| DrainStatus {
@@ -139,8 +147,9 @@ fn conditions(
         let changing = status.rollout.iter().flat_map(|rollout| &rollout.machines);
         let changing = changing.filter_map(|one| Some((&one.name, one.message.as_ref()?)));
         let changing = changing.filter(|(name, _)| live.standing.held_drains.contains(name));
-        let leaving = live.leaving.iter();
-        let leaving = leaving.filter(|(name, _)| live.held_drains.contains(name));
+        let leaving = live.departures.rows.iter();
+        let leaving = leaving.filter(|row| row.blocked == Some(true));
+        let leaving = leaving.filter_map(|row| Some((&row.name, row.message.as_ref()?)));
         let held = changing.chain(leaving).next();
         let message = held.map(|(name, text)| format!("{name}: {text}"));
         rollout_status::add_held_drain(&mut conditions, message);
@@ -183,7 +192,7 @@ fn of_a_live_pool(conditions: &mut Conditions, live: &Live) {
     let absent = live.absent();
     let leaving = live.leaving.iter();
     let leaving: Vec<String> = leaving
-        .map(|(name, text)| format!("{name}: {text}"))
+        .map(|(name, doing)| format!("{name} {doing}"))
         .collect();
     let (under_way, reason, text) = if !live.problems.is_empty() {
         (true, Reason::WorkloadPending, live.problems.join("; "))

@@ -242,6 +242,10 @@ fn slim(node: Node) -> Node {
             addresses: status.addresses,
             conditions: Some(ready.collect()),
             node_info: version,
+            // It only matters whether there are any.
+            volumes_attached: status
+                .volumes_attached
+                .map(|volumes| volumes.into_iter().take(1).collect()),
             ..NodeStatus::default()
         }),
     }

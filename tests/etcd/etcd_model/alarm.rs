@@ -151,6 +151,7 @@ fn facts(views: &MemberViews, cluster: &Cluster) -> Facts {
                         })
                         .collect(),
                     remove_lost: true,
+                    drains: None,
                 },
                 ledger: &ledger,
                 pending: None,

@@ -199,7 +199,7 @@ fn machines_are_drained_before_they_go() {
     run("drain", async |cluster| {
         let spec = |names: &[&str]| {
             let machines: Vec<Value> = names.iter().map(|name| json!({"name": name})).collect();
-            json!({"machines": machines, "drain": {"timeout": "15s"}})
+            json!({"machines": machines, "drain": {"timeout": "15s"}, "rollout": {"onDrainTimeout": "Delete"}})
         };
         cluster.pool("small", spec(&["d-1", "d-2"])).await?;
         for name in ["d-1", "d-2"] {
@@ -215,13 +215,15 @@ fn machines_are_drained_before_they_go() {
 
         let shorter = json!({"spec": {"machines": [{"name": "d-1"}]}});
         cluster.space.patch::<NodePool>("small", &shorter).await?;
-        let text = cluster
-            .condition("small", "Reconciling", "True", "Draining")
-            .await?;
-        ensure!(
-            text.contains("d-2: default/kept may not be evicted"),
-            "{text}"
-        );
+        until("the budget to be respected", async || {
+            let text = cluster
+                .condition("small", "Reconciling", "True", "Draining")
+                .await?;
+            let refused = "d-2 is being drained: default/kept may not be evicted";
+            ensure!(text.contains(refused), "{text}");
+            Ok(())
+        })
+        .await?;
         let nodes: Api<Node> = Api::all(cluster.space.client.clone());
         let cordoned = nodes
             .get("d-2")
@@ -247,7 +249,7 @@ fn machines_are_drained_before_they_go() {
                 .is_none()
         );
 
-        // The PodDisruptionBudget counts only until the deadline.
+        // The PodDisruptionBudget counts only until the deadline, as the spec asks.
         let began = Instant::now();
         until("the deadline", async || {
             let pod = pods.get("kept").await?;

@@ -101,10 +101,12 @@ async fn is_evicted(client: &Client, name: &str, [later, drained, timeout]: [u32
     let now = Timestamp::now() + SignedDuration::from_secs(later.into());
     let started = now - SignedDuration::from_secs(drained.into());
     let timeout = Duration::from_secs(timeout.into());
-    let left = vacate(client, &node, timeout, started, now).await.unwrap();
+    let left = vacate(client, &node, timeout.into(), started, now)
+        .await
+        .unwrap();
     let pod = pods.get(name).await.unwrap();
     let is_ending = pod.metadata.deletion_timestamp.is_some();
-    let left = left.unwrap();
+    let left = left.unwrap().why;
     assert_eq!(
         left.contains("to start before evicting"),
         !is_ending,

@@ -39,6 +39,9 @@ pub fn carry_out(world: &mut World, words: &[&str], line: &str) -> Told {
             "its",
             "update",
         ] => agent(world, name)?.loses_next = true,
+        ["kubelet", "on", name, what @ ("stops" | "starts")] => {
+            machine(world, name)?.is_kubelet_stopped = what == "stops"
+        }
         ["API", "server", "on", name, "ends", "at", "its", "start"] => {
             machine(world, name)?.is_api_server_down = true
         }
@@ -174,6 +177,10 @@ fn workload(world: &mut World, words: &[&str]) -> Result<(), &'static str> {
         ["node", name, "of", _, "is", "deleted"] => {
             drop(workload.delete_node(name).ok_or("it is not there")?)
         }
+        ["node", name, "of", _, "is", "declared", "gone"] => {
+            workload.declare_gone(name, now).ok_or("it is not there")?
+        }
+        ["volume", name, "is", robustness] => workload.put_volume(name, robustness, now),
         ["node", name, "of", _, "joins", "with", version] => {
             workload.register(name, version, None, now)
         }

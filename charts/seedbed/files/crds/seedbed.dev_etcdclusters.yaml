@@ -992,7 +992,7 @@ spec:
                     - null
                     type: string
                   drain:
-                    description: "InPlace: when to drain a Node before its kubelet restarts. Never: neither drain nor cordon it. Minor:\nbefore another minor version. Always: also before new settings and patch versions. Default Minor, but Nodes whose taints\nkeep pods away are only cordoned. Without local etcd, reimaging counts as another minor version. An EtcdCluster\nhas no Nodes."
+                    description: "InPlace: when to drain a Node before its kubelet restarts. Never: neither drain nor cordon it. Minor:\nbefore another minor version. Always: also before new settings and patch versions. Default Minor, but Nodes whose taints\nkeep pods away are only cordoned. Machines that leave or are reimaged are always drained. An EtcdCluster has no Nodes."
                     enum:
                     - Never
                     - Minor
@@ -1029,7 +1029,7 @@ spec:
                     - name
                     type: object
                   onDrainTimeout:
-                    description: "What a drain does when a PodDisruptionBudget outlasts its timeout. Delete: the pods are deleted anyway. Wait: they stay,\nand the object is `Stalled` until the budget lets them go. Default Delete."
+                    description: "What a drain does when a PodDisruptionBudget outlasts its timeout. Delete: the pods are deleted anyway. Wait: they stay,\nand the object is `Stalled` until the budget lets them go. Default Wait."
                     enum:
                     - Delete
                     - Wait
@@ -1055,6 +1055,52 @@ spec:
                     - Reprovision
                     - null
                     type: string
+                  waitFor:
+                    description: "What has to hold in the workload cluster before the next Node is drained or rebooted, such as healthy volumes. NodePools\ninherit it. Not for an EtcdCluster. Default: nothing."
+                    items:
+                      description: A field that has to have a good value in all objects of a resource.
+                      properties:
+                        apiVersion:
+                          description: Group and version of the resource, such as `longhorn.io/v1beta2`.
+                          maxLength: 317
+                          minLength: 1
+                          type: string
+                        field:
+                          description: Path of the field, such as `status.robustness` or `status.conditions[type=Ready].status`.
+                          maxLength: 256
+                          minLength: 1
+                          type: string
+                        in:
+                          description: The field has to have one of these values. Set either this or `notIn`.
+                          items:
+                            maxLength: 256
+                            type: string
+                          maxItems: 16
+                          minItems: 1
+                          type: array
+                          x-kubernetes-list-type: atomic
+                        notIn:
+                          description: The field must have none of these values.
+                          items:
+                            maxLength: 256
+                            type: string
+                          maxItems: 16
+                          minItems: 1
+                          type: array
+                          x-kubernetes-list-type: atomic
+                        resource:
+                          description: Plural name of the resource, such as `volumes`. All namespaces count.
+                          maxLength: 63
+                          minLength: 1
+                          type: string
+                      required:
+                      - apiVersion
+                      - field
+                      - resource
+                      type: object
+                    maxItems: 8
+                    type: array
+                    x-kubernetes-list-type: atomic
                   windows:
                     description: "Maintenance windows: a change to a machine starts only in an open window, and may end after it. Repairs of etcd's\nmembers and certificates that are about to expire never wait. Default: always."
                     items:
@@ -1171,6 +1217,20 @@ spec:
                 x-kubernetes-list-map-keys:
                 - secretName
                 x-kubernetes-list-type: map
+              awaitedDrain:
+                description: The machine whose member is removed next, as soon as its ControlPlane has drained it.
+                properties:
+                  machine:
+                    description: Name of the machine.
+                    maxLength: 63
+                    type: string
+                  requested:
+                    description: Whether this machine was told to leave. Otherwise there are too many voters, and Seedbed chose it.
+                    type: boolean
+                required:
+                - machine
+                - requested
+                type: object
               backup:
                 description: What the store of `spec.backup` holds.
                 properties:

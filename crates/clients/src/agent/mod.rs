@@ -15,6 +15,7 @@ use kube::Client;
 use seedbed_core::bounds::Bound;
 use seedbed_core::domain::HostPort;
 use seedbed_core::machine::host::{HostChange, HostReport};
+use seedbed_core::machine::leave::{self, LeaveOrder, LeaveReport};
 use seedbed_core::machine::member::{self, MemberReport};
 use seedbed_core::machine::notes::Confirmation;
 use seedbed_core::machine::quota::{self, QuotaOrder};
@@ -148,6 +149,16 @@ impl AgentClient {
     pub async fn register_node(&self, machine: &str) -> Result<(), AgentError> {
         let sent = self.call(Method::POST, node::ROUTE, machine.into());
         sent.await.map(drop)
+    }
+
+    /// How far the machine is with stopping.
+    pub async fn leave_report(&self) -> Result<LeaveReport, AgentError> {
+        serde_json::from_str(&self.get(leave::ROUTE).await?).map_err(AgentError::unreadable)
+    }
+
+    /// Stops or erases a machine that leaves its cluster.
+    pub async fn leave(&self, order: &LeaveOrder) -> Result<(), AgentError> {
+        self.post(leave::ROUTE, order).await
     }
 
     /// Restarts the machine's etcd member with another quota.

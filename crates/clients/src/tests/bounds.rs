@@ -212,6 +212,7 @@ fn is_accepted(bound: Bound, size: usize) -> Option<bool> {
             run(read) == (size, true)
         }
         Bound::ListBytes | Bound::KeptBytes => crate::workload::pages::tests::is_kept(size, bound),
+        Bound::AwaitedObjects => long_lists::awaited(size),
         Bound::PodsOfNode => pods(size),
         Bound::LabelledInWorkload => labelled(size),
 

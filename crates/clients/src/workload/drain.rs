@@ -1,5 +1,5 @@
-//! Cordons, drains and deletes Nodes of the workload cluster, or drains them for a while only. Each call is one pass. The seed
-//! records when a drain began, because a kubelet may change everything on its Node except some labels.
+//! Cordons and drains Nodes of the workload cluster. Each call is one pass. The seed records when a drain began, because a kubelet
+//! may change everything on its Node except some labels.
 
 use std::collections::BTreeMap;
 
@@ -10,105 +10,70 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::{DeleteParams, EvictParams, ListParams, Patch};
 use kube::{Api, Client, ResourceExt as _};
 use seedbed_core::bounds::Bound;
-use seedbed_core::domain::{NodeName, rfc3339, untrusted};
+use seedbed_core::domain::rfc3339;
 use seedbed_core::objects::names;
 use serde_json::{Value, json};
 
 use super::apply::CALLS_AT_ONCE;
 use super::client::{CALL_DEADLINE, patch_params};
 use super::drain_rules::{DrainLimit, Phase, Unfinished, has_to_leave, refused};
-use super::node_view::{is_control_plane_node, is_cordoned_by_us, is_leaving};
-use super::nodes::node;
+use super::node_view::{is_cordoned, is_cordoned_by_us, is_leaving};
 use super::pages::pages;
 use super::restarts;
 use crate::kube_ext::call::{CallError, send, within};
-use crate::kube_ext::delete::delete;
 
 /// Pods per page of a list.
 const PODS_PER_PAGE: u32 = 64;
 
-/// Result of a pass.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Drained {
-    /// The Node is deleted.
-    Gone,
-    /// Pods are left, or finalizers hold the Node. A message for people says which.
-    Waiting(String),
+/// Pods of one Node, with only the fields that a drain needs.
+#[derive(Debug)]
+pub struct NodePods {
+    /// Those that were asked for.
+    pub pods: Vec<Pod>,
+    /// There are not more than [`Bound::PodsOfNode`].
+    pub are_all: bool,
 }
 
-impl Drained {
-    #[doc(hidden)]
-    pub fn unfinished(self) -> Option<Unfinished> {
-        match self {
-            Self::Gone => None,
-            Self::Waiting(why) => Some(why.into()),
-        }
-    }
-}
-
-/// Makes one pass to drain and delete `node`. The drain began at `started`.
-pub async fn drain(
-    client: &Client,
-    node: &Node,
-    timeout: impl Into<DrainLimit>,
-    started: Timestamp,
-    now: Timestamp,
-) -> Result<Drained, CallError> {
-    let left = drain_pass(client, node, timeout.into(), started, now).await?;
-    Ok(left.map_or(Drained::Gone, |left| Drained::Waiting(left.why)))
-}
-
-/// As [`drain`], and tells whether the drain is held. `None`: the Node is gone.
-#[doc(hidden)]
-pub async fn drain_pass(
-    client: &Client,
-    node: &Node,
-    limit: DrainLimit,
-    started: Timestamp,
-    now: Timestamp,
-) -> Result<Option<Unfinished>, CallError> {
-    // Past the deadline, a Node goes even if it cannot be written.
-    if !is_leaving(node) && limit.phase(started, now) != Phase::Over {
-        let annotations = json!({names::ANNOTATION_DRAIN_STARTED: rfc3339(started)});
-        let patch = json!({"metadata": {"uid": node.uid(), "annotations": annotations}});
-        patch_node(client, node, patch).await?;
-        tracing::info!(node = node.name_any(), "draining a Node to delete it");
-    }
-    match vacate_pass(client, node, limit, started, now).await? {
-        None => remove(client, node).await.map(Drained::unfinished),
-        left => Ok(left),
-    }
-}
-
-/// Makes one pass to cordon `node` and evict its pods. The drain began at `started`. Returns a message about the pods that are
-/// left. `None`: there is nothing to wait for.
+/// Makes one pass to drain a `node` that comes back. The drain began at `started`. `None`: there is nothing to wait for.
 pub async fn vacate(
     client: &Client,
     node: &Node,
-    timeout: impl Into<DrainLimit>,
-    started: Timestamp,
-    now: Timestamp,
-) -> Result<Option<String>, CallError> {
-    let left = vacate_pass(client, node, timeout.into(), started, now).await?;
-    Ok(left.map(|left| left.why))
-}
-
-/// As [`vacate`], and tells whether the drain is held.
-#[doc(hidden)]
-pub async fn vacate_pass(
-    client: &Client,
-    node: &Node,
     limit: DrainLimit,
     started: Timestamp,
     now: Timestamp,
 ) -> Result<Option<Unfinished>, CallError> {
-    let phase = limit.phase(started, now);
-    if phase == Phase::Over {
+    if limit.phase(started, now) == Phase::Over {
         // Ignore pods that are left, and errors when reading them.
         return Ok(None);
     }
     cordon(client, node).await?;
-    let (pods, are_all) = pods_on(client, &node.name_any()).await?;
+    let is_awaited = |pod: &Pod| has_to_leave(pod) && !limit.gives_up_on(pod, started, now);
+    let found = pods_on(client, &node.name_any(), is_awaited).await?;
+    evict(client, &found, limit, started, now).await
+}
+
+/// Cordons a Node that is about to be deleted, and says on it when its drain has `started`.
+pub async fn mark_leaving(
+    client: &Client,
+    node: &Node,
+    started: Timestamp,
+) -> Result<(), CallError> {
+    if !is_leaving(node) {
+        let annotations = json!({names::ANNOTATION_DRAIN_STARTED: rfc3339(started)});
+        let patch = json!({"metadata": {"uid": node.uid(), "annotations": annotations}});
+        patch_node(client, node, patch).await?;
+    }
+    cordon(client, node).await
+}
+
+/// Evicts pods, for a drain that began at `started`. `None`: there are none.
+pub async fn evict(
+    client: &Client,
+    NodePods { pods, are_all }: &NodePods,
+    limit: DrainLimit,
+    started: Timestamp,
+    now: Timestamp,
+) -> Result<Option<Unfinished>, CallError> {
     let has_to_evict = pods
         .iter()
         .any(|pod| pod.metadata.deletion_timestamp.is_none());
@@ -119,9 +84,9 @@ pub async fn vacate_pass(
         let why = format!("waiting for {addon} to start before evicting pods");
         return Ok(Some(why.into()));
     }
+    let phase = limit.phase(started, now);
     let calls: Vec<_> = pods
         .iter()
-        .filter(|pod| !limit.gives_up_on(pod, started, now))
         .map(|pod| send_away(client, pod, phase))
         .collect();
     let sent = stream::iter(calls).buffer_unordered(CALLS_AT_ONCE);
@@ -132,21 +97,10 @@ pub async fn vacate_pass(
     Ok((!left.is_empty()).then(|| limit.waits_for(left, refusals.contains(&true), started, now)))
 }
 
-/// Cordons and deletes the Node of a released control-plane machine, and its pods with it. Succeeds if there is no such Node,
-/// and leaves a worker's Node alone.
-pub async fn remove_node(client: &Client, name: &NodeName) -> Result<Drained, CallError> {
-    let found = node(client, name.as_str()).await?;
-    let Some(found) = found.filter(is_control_plane_node) else {
-        return Ok(Drained::Gone);
-    };
-    cordon(client, &found).await?;
-    remove(client, &found).await
-}
-
 /// Cordons exactly the Node that was read, because a machine may have registered again under that name. A Node that somebody
 /// else has cordoned gets no label.
 pub async fn cordon(client: &Client, node: &Node) -> Result<(), CallError> {
-    if node.spec.as_ref().and_then(|spec| spec.unschedulable) == Some(true) {
+    if is_cordoned(node) {
         return Ok(());
     }
     let labels = json!({names::NODE_LABEL_CORDONED: ""});
@@ -155,18 +109,6 @@ pub async fn cordon(client: &Client, node: &Node) -> Result<(), CallError> {
         "spec": {"unschedulable": true},
     });
     patch_node(client, node, patch).await
-}
-
-async fn remove(client: &Client, node: &Node) -> Result<Drained, CallError> {
-    let nodes: Api<Node> = Api::all(client.clone());
-    delete(&nodes, node, CALL_DEADLINE).await?;
-    Ok(match node.finalizers() {
-        [] => Drained::Gone,
-        finalizers => {
-            let text = format!("held by finalizers: {}", finalizers.join(", "));
-            Drained::Waiting(untrusted(&text, Bound::RowMessage.limit()))
-        }
-    })
 }
 
 /// Undoes the drain of a Node. If somebody else has cordoned it, it stays cordoned.
@@ -188,32 +130,43 @@ pub async fn note(client: &Client, node: &Node, label: &str, value: &str) -> Res
     patch_node(client, node, patch).await
 }
 
-/// The pods that have to leave a Node, up to [`Bound::PodsOfNode`], and whether these are all.
-pub async fn pods_on(client: &Client, node: &str) -> Result<(Vec<Pod>, bool), CallError> {
+/// The pods of a Node that are `wanted`.
+pub async fn pods_on(
+    client: &Client,
+    node: &str,
+    wanted: impl Fn(&Pod) -> bool,
+) -> Result<NodePods, CallError> {
     let api: Api<Pod> = Api::all(client.clone());
     let params = ListParams::default()
         .fields(&format!("spec.nodeName={node}"))
         .limit(PODS_PER_PAGE);
     let most = Bound::PodsOfNode.limit();
-    let leaves = |pod: Pod| has_to_leave(&pod).then(|| slim(pod));
-    pages(&api, &params, most, Bound::KeptBytes, leaves).await
+    let keep = |pod: Pod| wanted(&pod).then(|| slim(pod));
+    let (pods, are_all) = pages(&api, &params, most, Bound::KeptBytes, keep).await?;
+    Ok(NodePods { pods, are_all })
 }
 
-/// A pod with only the fields that an eviction needs.
 fn slim(pod: Pod) -> Pod {
+    let owners = pod.metadata.owner_references.into_iter().flatten();
+    let controller = owners.filter(|owner| owner.controller == Some(true));
     Pod {
         metadata: ObjectMeta {
             name: pod.metadata.name,
             namespace: pod.metadata.namespace,
             uid: pod.metadata.uid,
             deletion_timestamp: pod.metadata.deletion_timestamp,
+            owner_references: Some(controller.collect()),
             ..ObjectMeta::default()
         },
         ..Pod::default()
     }
 }
 
-async fn patch_node(client: &Client, node: &Node, patch: Value) -> Result<(), CallError> {
+pub(super) async fn patch_node(
+    client: &Client,
+    node: &Node,
+    patch: Value,
+) -> Result<(), CallError> {
     let api: Api<Node> = Api::all(client.clone());
     let (name, params, patch) = (node.name_any(), patch_params(), Patch::Merge(patch));
     let patched = send(&api, |to| to.patch(&name, &params, &patch));
@@ -270,14 +223,13 @@ async fn send_away(client: &Client, pod: &Pod, phase: Phase) -> Result<(String, 
 mod tests {
     use std::convert::Infallible;
     use std::sync::{Arc, Mutex};
-    use std::time::Duration;
 
     use kube::client::Body;
 
     use super::*;
 
     /// A client for an API server that has one Node. Records all writes.
-    fn noting(finalizers: &'static [&'static str]) -> (Client, Arc<Mutex<Vec<Value>>>) {
+    fn noting() -> (Client, Arc<Mutex<Vec<Value>>>) {
         let writes = Arc::new(Mutex::new(Vec::new()));
         let noted = Arc::clone(&writes);
         let server = tower::service_fn(move |request: http::Request<Body>| {
@@ -289,18 +241,7 @@ mod tests {
                     let sent: Value = serde_json::from_slice(&sent).unwrap();
                     noted.lock().unwrap().push(sent);
                 }
-                let node = json!({
-                    "apiVersion": "v1",
-                    "kind": "Node",
-                    // As a list of pods, it is empty.
-                    "items": [],
-                    "metadata": {
-                        "name": "cp-1",
-                        "uid": "read",
-                        "labels": {"node-role.kubernetes.io/control-plane": ""},
-                        "finalizers": finalizers,
-                    },
-                });
+                let node = json!({"apiVersion": "v1", "kind": "Node"});
                 Ok::<_, Infallible>(http::Response::new(Body::from(
                     node.to_string().into_bytes(),
                 )))
@@ -309,33 +250,9 @@ mod tests {
         (Client::new(server, "default"), writes)
     }
 
-    /// If a machine has registered again under that name, its Node stays.
-    #[tokio::test]
-    async fn only_the_node_that_was_read_is_cordoned_and_deleted() {
-        let (client, writes) = noting(&[]);
-        let machine = "cp-1".parse().unwrap();
-        assert_eq!(remove_node(&client, &machine).await.unwrap(), Drained::Gone);
-        let writes = writes.lock().unwrap();
-        let [cordon, deletion] = writes.as_slice() else {
-            panic!("{writes:?}");
-        };
-        assert_eq!(cordon.pointer("/spec/unschedulable"), Some(&json!(true)));
-        assert_eq!(cordon.pointer("/metadata/uid"), Some(&json!("read")));
-        assert_eq!(deletion.pointer("/preconditions/uid"), Some(&json!("read")));
-    }
-
-    /// If the machine were imaged now, it would lose its Node once the finalizers are gone.
-    #[tokio::test]
-    async fn a_node_that_finalizers_hold_is_not_gone() {
-        let (client, _) = noting(&["example.net/storage"]);
-        let machine = "cp-1".parse().unwrap();
-        let held = Drained::Waiting("held by finalizers: example.net/storage".to_owned());
-        assert_eq!(remove_node(&client, &machine).await.unwrap(), held);
-    }
-
     #[tokio::test]
     async fn a_node_that_leaves_says_since_when_until_its_drain_is_undone() {
-        let (client, writes) = noting(&[]);
+        let (client, writes) = noting();
         let annotated = || {
             let writes = std::mem::take(&mut *writes.lock().unwrap());
             let path = "/metadata/annotations/seedbed.dev~1drain-started";
@@ -343,8 +260,9 @@ mod tests {
         };
         let mut node = Node::default();
         node.metadata.name = Some("w-1".to_owned());
-        let (timeout, at) = (Duration::from_secs(600), Timestamp::UNIX_EPOCH);
-        drain(&client, &node, timeout, at, at).await.unwrap();
+        mark_leaving(&client, &node, Timestamp::UNIX_EPOCH)
+            .await
+            .unwrap();
         assert_eq!(annotated(), Some(json!("1970-01-01T00:00:00Z")));
         undo_drain(&client, &node).await.unwrap();
         assert_eq!(annotated(), Some(Value::Null));
@@ -352,7 +270,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_node_that_somebody_else_has_cordoned_stays_so() {
-        let (client, writes) = noting(&[]);
+        let (client, writes) = noting();
         let mut node = Node::default();
         node.metadata.name = Some("w-1".to_owned());
         cordon(&client, &node).await.unwrap();

@@ -6,8 +6,8 @@
 //! nothing differs. [`client`] connects to the API server of one machine.
 //!
 //! For node pools, this module writes bootstrap tokens (`tokens`), answers the certificate requests of machines that join and
-//! stores the certificates that the operator signs (`requests`), and removes Nodes (`drain`, by the rules in `drain_rules`).
-//! Other modules decide which tokens, answers and Nodes. `restarts` says when evictions and CoreDNS wait for kube-proxy.
+//! stores the certificates that the operator signs (`requests`), and removes Nodes (`turn`, `drain` by the rules in `drain_rules`,
+//! and `removal`). Other modules decide which tokens, answers and Nodes. `restarts` says when evictions and CoreDNS wait for kube-proxy.
 //!
 //! Before static pods restart with other images, kubelets pull these (`prepull`). Between two machines, every API server has to
 //! accept writes (`writes`), and a controller manager and a scheduler have to lead (`leaders`).
@@ -37,6 +37,8 @@ pub mod pages;
 #[doc(hidden)]
 pub mod pod_check;
 mod prepull;
+#[doc(hidden)]
+pub mod removal;
 mod requests;
 #[doc(hidden)]
 pub mod restarts;
@@ -46,6 +48,8 @@ mod system_pods;
 #[cfg(test)]
 mod tests;
 mod tokens;
+#[doc(hidden)]
+pub mod turn;
 mod upload_certs;
 mod writes;
 
@@ -57,11 +61,9 @@ pub use apply::{apply_in_turn, would_write};
 pub use client::{ClientError, ask, connect, connect_to, listens, readyz, served_version};
 #[doc(hidden)]
 pub use dns::CrowdedDns;
-#[cfg(test)]
-pub use drain::pods_on;
-pub use drain::{Drained, cordon, drain, note, remove_node, undo_drain, vacate};
 #[doc(hidden)]
-pub use drain::{drain_pass, vacate_pass};
+pub use drain::{NodePods, evict, mark_leaving, pods_on, vacate};
+pub use drain::{cordon, note, undo_drain};
 pub use leaders::lease_version;
 #[doc(hidden)]
 pub use leaders::virtual_ip;

@@ -20,8 +20,8 @@ use crate::fixture::served;
 use crate::kube_ext::bounded::AnswerLimitLayer;
 use crate::kube_ext::call::CallError;
 use crate::workload::{
-    Drained, FIELD_MANAGER, Resume, apply, awaits_certificate, controller_managers_run_with, drain,
-    labelled, node_pool_objects, nodes, pods_on, tokens, undecided_requests,
+    FIELD_MANAGER, NodePods, Resume, apply, awaits_certificate, controller_managers_run_with,
+    labelled, node_pool_objects, nodes, pods_on, tokens, undecided_requests, vacate,
 };
 
 #[tokio::test]
@@ -38,7 +38,7 @@ async fn whatever_is_kept_of_an_answer_is_weighed() {
     let nodes_of_pools = Api::<Node>::all(client.clone());
     let found = labelled(&nodes_of_pools, "a=b", "pool").await.unwrap();
     assert_eq!((found.found.len(), found.are_all), (3, false));
-    let (pods, are_all) = pods_on(&client, "w-1").await.unwrap();
+    let NodePods { pods, are_all } = pods_on(&client, "w-1", |_| true).await.unwrap();
     assert_eq!((pods.len(), are_all), (3, false));
     let refused = [
         tokens(&client, ids).await.err(),
@@ -260,16 +260,20 @@ async fn a_node_is_read_whatever_its_kubelet_writes() {
     assert!(found.are_all && found.found.len() == 1);
 }
 
-/// One pass for a Node whose drain began this many hours ago, with a timeout of two hours.
-async fn drained(client: &Client, hours: i64) -> Drained {
+/// One pass for a Node whose drain began this many hours ago, and deletes pods after two. Returns what it waits for.
+async fn drained(client: &Client, hours: i64) -> Option<String> {
     let node: Node = serde_json::from_value(json!({
         "metadata": {"name": "w-1", "uid": "1"}, "spec": {"unschedulable": true},
     }))
     .unwrap();
     let now = Timestamp::from_second(1_800_000_000).unwrap();
     let started = now - SignedDuration::from_hours(hours);
-    let timeout = Duration::from_secs(2 * 3600);
-    drain(client, &node, timeout, started, now).await.unwrap()
+    let limit = super::drain_rules::DrainLimit {
+        timeout: Duration::from_secs(2 * 3600),
+        then: seedbed_core::crd::OnDrainTimeout::Delete,
+    };
+    let left = vacate(client, &node, limit, started, now).await.unwrap();
+    left.map(|left| left.why)
 }
 
 fn failure(code: u16) -> (u16, Value) {
@@ -278,12 +282,12 @@ fn failure(code: u16) -> (u16, Value) {
 }
 
 #[tokio::test]
-async fn after_its_last_deadline_a_node_goes_whatever_its_pods_are() {
+async fn after_its_last_deadline_a_drain_ends_whatever_its_pods_are() {
     let client = served(|_, address| match address.contains("/pods") {
         true => failure(500),
         false => (200, json!({"kind": "Status", "status": "Success"})),
     });
-    assert_eq!(drained(&client, 24).await, Drained::Gone);
+    assert_eq!(drained(&client, 24).await, None);
 }
 
 #[tokio::test]
@@ -301,7 +305,7 @@ async fn a_pod_that_cannot_be_sent_away_holds_up_no_other() {
             (_, false) => (201, json!({"kind": "Status", "status": "Success"})),
         },
     );
-    let Drained::Waiting(text) = drained(&client, 1).await else {
+    let Some(text) = drained(&client, 1).await else {
         panic!("its pods are there");
     };
     assert!(text.contains("a/odd may not be evicted"), "{text}");
@@ -323,7 +327,7 @@ async fn a_pod_whose_eviction_hangs_holds_up_no_other() {
         let body = Body::from(body.to_string().into_bytes());
         Ok::<_, Infallible>(http::Response::new(body))
     });
-    let Drained::Waiting(text) = drained(&Client::new(server, "default"), 1).await else {
+    let Some(text) = drained(&Client::new(server, "default"), 1).await else {
         panic!("its pods are there");
     };
     assert!(text.contains("a/odd may not be evicted"), "{text}");

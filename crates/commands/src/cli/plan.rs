@@ -186,6 +186,9 @@ async fn of_manifest(context: &Context, args: &Plan) -> Result<Answer, Box<dyn E
         .push(&newer(&new.control_planes, &new.node_pools));
     answer.data["upgrade"] = json!(later.trim_end());
     answer.data["review"] = review.data();
+    if review.machines.departures.has_drain {
+        answer.code = answer.code.max(Outcome::of_plan(None, false).exit_code());
+    }
     if let Some(why) = &review.held {
         answer
             .text

@@ -15,8 +15,9 @@ use crate::ops::reset::{self, Requests};
 
 /// Take a machine out of its cluster, and erase Kubernetes on it.
 ///
-/// Has the operator remove the machine's etcd member and Node, and waits for that. Then it deletes the machine's keys, settings,
-/// etcd data and backups over SSH. Binaries, images and mounted volumes stay. You are asked to type the machine's name.
+/// Has the operator drain the machine and remove its etcd member and Node, and waits for that. Then it deletes the machine's keys,
+/// settings, etcd data and backups over SSH. Binaries, images and mounted volumes stay. You are asked to type the machine's name.
+/// This also works for a machine that has left spec.machines, while status.outOfService has it.
 #[derive(Args)]
 pub(super) struct Reset {
     // With clap's `allow_missing_positional`, no flag could stand between these two.
@@ -29,6 +30,10 @@ pub(super) struct Reset {
     /// Afterwards let the machine join again, for seedbed deliver. Without a spare, etcd is one member short until then.
     #[arg(long = "return")]
     returns: bool,
+
+    /// For a machine that has left spec.machines: where SSH reaches it. Default: its last address, with the other machines' login.
+    #[arg(long, value_name = "[USER@]HOST", conflicts_with = "force")]
+    destination: Option<String>,
 
     /// Erase the machine without telling any operator, whatever cluster it is in. If etcd needs its member, quorum is lost.
     #[arg(long, requires_all = ["machine", "file"], conflicts_with = "returns")]
@@ -73,6 +78,7 @@ pub(super) async fn reset(context: &Context, args: Reset) -> Result<(), Box<dyn 
     let request = reset::Reset {
         inventory: &inventory,
         machine,
+        destination: args.destination.as_deref(),
         seed,
         returns: args.returns,
         has_agreed: args.yes,

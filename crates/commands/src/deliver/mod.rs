@@ -514,7 +514,7 @@ pub(crate) async fn identified(
 /// Removes Kubernetes from a machine. `folders` are those of its certificates and of etcd's data.
 pub(crate) async fn erase(session: &Session, folders: [&str; 2]) -> Result<(), SshError> {
     let arguments = [folders[0], folders[1], PROGRESS];
-    let erased = session.run(include_str!("erase.sh"), &arguments, &[]);
+    let erased = session.run(seedbed_core::machine::leave::ERASE, &arguments, &[]);
     erased.await.map(drop)
 }
 

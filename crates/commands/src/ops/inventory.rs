@@ -34,6 +34,8 @@ pub(crate) struct Inventory {
     /// `prod -n clusters`, for the commands in messages.
     pub arguments: String,
     pub hosts: Vec<Host>,
+    /// `status.outOfService`, which remembers machines that have left the list.
+    pub out_of_service: Vec<crd::OutOfService>,
     /// Where machines have their certificates, and etcd's data.
     pub folders: [String; 2],
     /// Whether a request on a machine's Secret takes it out of the cluster.
@@ -96,6 +98,7 @@ impl Inventory {
                 object.namespace().unwrap_or_default()
             ),
             hosts: machines.iter().map(host).collect(),
+            out_of_service: Vec::new(),
             folders: [
                 certificates.unwrap_or("/etc/kubernetes/pki").to_owned(),
                 data_dir.map_or("/var/lib/etcd", String::as_str).to_owned(),
@@ -116,6 +119,11 @@ impl Inventory {
         let spec = &object.spec;
         let data_dir = spec.etcd.as_ref().and_then(|etcd| etcd.data_dir.as_ref());
         Self {
+            out_of_service: object
+                .status
+                .iter()
+                .flat_map(|status| status.out_of_service.clone())
+                .collect(),
             releases: spec.has_stacked_etcd(),
             lacks_spare: spec.has_stacked_etcd() && are_all_needed(&spec.machines, spec.replicas),
             ..Self::new(object, &spec.machines, spec.certificates.as_ref(), data_dir)
@@ -152,6 +160,11 @@ impl Inventory {
             nodes: rows.map(|row| (row.name.clone(), node(row))).collect(),
             hosts: object.spec.machines.iter().flatten().map(host).collect(),
             cluster: object.spec.control_plane_ref.name.clone(),
+            out_of_service: object
+                .status
+                .iter()
+                .flat_map(|status| status.out_of_service.clone())
+                .collect(),
             is_pool: true,
             ..Self::new(object, &[], certificates, None)
         }
@@ -212,6 +225,13 @@ impl Inventory {
             let (title, name, listed) = (&self.title, show(name), listed.join(", "));
             format!("{title} has no machine {name}; add it to spec.machines, which has: {listed}. For a worker, name its NodePool instead")
         })
+    }
+
+    /// The row of a machine that has left the list.
+    pub(crate) fn former(&self, name: &str) -> Option<&crd::OutOfService> {
+        let is_listed = self.hosts.iter().any(|host| host.name == name);
+        let mut rows = self.out_of_service.iter();
+        rows.find(|row| row.name == name).filter(|_| !is_listed)
     }
 
     pub(crate) fn secret_name(&self, host: &Host) -> String {

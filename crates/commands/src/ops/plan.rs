@@ -2,6 +2,7 @@
 //! rollout waits for. Also for a manifest that is not applied yet. Pure.
 
 mod applied;
+mod leaving;
 mod noticed;
 mod pool;
 mod prediction;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{DynamicObject, Patch, PatchParams};
 use kube::{Api, Client, Resource};
+use seedbed_core::crd::OutOfService;
 use seedbed_core::objects::{names, release};
 use seedbed_operator::planners::machines_in;
 use serde::de::DeserializeOwned;
@@ -24,6 +25,8 @@ const RELEASE: Duration = Duration::from_mins(30);
 pub(crate) struct Reset<'a> {
     pub inventory: &'a Inventory,
     pub machine: &'a str,
+    /// Where SSH reaches a machine that has left the list.
+    pub destination: Option<&'a str>,
     /// `None`: no operator is told.
     pub seed: Option<Requests>,
     /// The machine may join again afterwards.
@@ -40,11 +43,23 @@ pub(crate) async fn reset(
     let Reset {
         inventory,
         machine,
+        destination,
         seed,
         returns,
         has_agreed,
     } = request;
-    let host = inventory.host(machine)?;
+    let former = inventory.former(machine);
+    let former = former.map(|row| former_host(inventory, row, destination, returns));
+    let former = former.transpose()?;
+    let host = former
+        .as_ref()
+        .map_or_else(|| inventory.host(machine), Ok)?;
+    if former.is_none() && destination.is_some() {
+        return Err(format!(
+            "{machine} is listed, so its ssh.destination counts; remove --destination"
+        )
+        .into());
+    }
     let (name, destination) = (&host.name, &host.destination);
     let gives_up = returns && inventory.lacks_spare;
     if gives_up && inventory.hosts.len() == 1 {
@@ -73,7 +88,9 @@ pub(crate) async fn reset(
         None => None,
     };
     let session = deliver::identified(&ssh, host, identity).await?;
-    if let Some(seed) = &seed {
+    if let Some(seed) = seed.as_ref().filter(|_| former.is_some()) {
+        seed.check_unclaimed(inventory, host).await?;
+    } else if let Some(seed) = &seed {
         context
             .step(
                 "release the machine",
@@ -102,6 +119,40 @@ pub(crate) async fn reset(
         );
     }
     Ok(())
+}
+
+/// A machine that has left the list. It is known by its hostname, because another one may have its address by now.
+fn former_host(
+    inventory: &Inventory,
+    row: &OutOfService,
+    destination: Option<&str>,
+    returns: bool,
+) -> Result<Host, String> {
+    let name = &row.name;
+    if returns {
+        return Err(format!(
+            "{name} is not listed; leave out --return, and add it to spec.machines afterwards"
+        ));
+    }
+    if !row.stage.is_over() {
+        let object = &inventory.arguments;
+        return Err(format!(
+            "{name} still has its Node; seedbed explain {object} says what its removal waits for"
+        ));
+    }
+    // Its entry is gone, so the login is that of the machines that are left.
+    let login = inventory
+        .hosts
+        .iter()
+        .find_map(|host| host.destination.split_once('@'));
+    let address = row.address.as_ref().unwrap_or(name);
+    let recorded = login.map_or_else(|| address.clone(), |(user, _)| format!("{user}@{address}"));
+    Ok(Host {
+        name: name.clone(),
+        destination: destination.map_or(recorded, str::to_owned),
+        address: None,
+        hostname: None,
+    })
 }
 
 /// Requests the release of a machine, and waits for it. With `gives_up`, its member goes although no other takes its place.
@@ -181,6 +232,21 @@ impl Requests {
             secrets: Api::namespaced(client.clone(), namespace),
             owners: Api::namespaced_with(client, namespace, &inventory.resource),
         }
+    }
+
+    /// Fails if another object of the cluster has listed a machine since it has left.
+    async fn check_unclaimed(&self, inventory: &Inventory, host: &Host) -> Result<(), String> {
+        let name = inventory.secret_name(host);
+        let found = self.secrets.get_metadata_opt(&name).await;
+        let found = found
+            .map_err(|error| format!("cannot read Secret {name}: {}", super::reason(&error)))?;
+        if found.is_some() && inventory.secret(&self.secrets, host).await?.is_none() {
+            return Err(format!(
+                "{} belongs to another object by now; reset it through that one",
+                host.name
+            ));
+        }
+        Ok(())
     }
 
     /// Sets the request on a machine's Secret; `None` removes it.

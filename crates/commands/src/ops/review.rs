@@ -1,8 +1,10 @@
 //! What a manifest changes in a running cluster. `up`, `plan -f` and `restore` all show this one review.
 //!
 //! `fields` compares two versions of an object, `marks` finds the changes that deserve a question, and `values` writes them without
-//! secrets. `machines` has those that come and go. Only [`Change::read`] asks a cluster.
+//! secrets. `machines` has those that come and go, and `departures` what leaving means for them.
+//! Only [`Change::read`] asks a cluster.
 
+mod departures;
 mod fields;
 mod machines;
 mod marks;
@@ -73,11 +75,13 @@ impl Change {
     /// Marks whatever undoes a change since `seen`.
     pub(crate) fn review(&self, seen: &Seen) -> Review {
         let mut old = BTreeMap::from_iter(fields::trees(&self.old));
+        let machines = Machines::of(&self.old, &self.new);
         let mut objects = Vec::new();
         for (title, new) in fields::trees(&self.new) {
             let old = old.remove(&title);
+            let has_shrunk = machines.departures.shrunk.contains(&title);
             let marked = |field: Field| {
-                let marks = marks::of(&title, &field, seen);
+                let marks = marks::of(&title, &field, seen, has_shrunk);
                 (field, marks)
             };
             let changed = fields::changed(old.as_ref().unwrap_or(&Value::Null), &new);
@@ -92,7 +96,7 @@ impl Change {
         }
         Review {
             objects,
-            machines: Machines::of(&self.old, &self.new),
+            machines,
             held: machines::held(&self.old, &self.new),
             rollouts: String::new(),
         }
@@ -130,9 +134,12 @@ impl Change {
                 Ok(mut views) => {
                     views.retain(|view| plan::exit_code(view) != 0);
                     let text = String::from_iter(views.iter().map(plan::text).chain(self.addons()));
-                    match text.is_empty() {
-                        true => "Nothing restarts.\n".to_owned(),
-                        false => text,
+                    if !text.is_empty() {
+                        text
+                    } else if review.machines.departures.has_drain {
+                        "Nothing restarts on the machines that stay.\n".to_owned()
+                    } else {
+                        "Nothing restarts.\n".to_owned()
                     }
                 }
                 Err(error) => format!("What restarts is not known: {}\n", told(&*error)),

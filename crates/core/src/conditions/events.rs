@@ -101,8 +101,10 @@ events! {
     JoinGranted = Normal "Approving" on "NodePool"
     /// The operator denied a CertificateSigningRequest. The note says why.
     JoinRefused = Warning "Denying" on "NodePool"
-    /// The operator drained and deleted a Node.
+    /// The operator deleted a Node that was drained, or whose machine was declared gone.
     NodeDeleted = Normal "Draining" on "ControlPlane, NodePool"
+    /// The agent of a machine that has left stopped its containers, and was told to delete the cluster's keys.
+    MachineErased = Normal "Releasing" on "ControlPlane, NodePool"
     /// A pool from an earlier version of Seedbed was deleted before the operator had taken over its Nodes. They stay as they
     /// are. The note says how to find them.
     NodesLeft = Warning "Deleting" on "NodePool"

@@ -28,6 +28,8 @@ mod json;
 pub mod keys;
 mod kubelet;
 #[doc(hidden)]
+pub mod leave;
+#[doc(hidden)]
 pub mod member;
 #[doc(hidden)]
 pub mod node;

@@ -2,11 +2,13 @@
 //!
 //! The planner checks every proposal, and the caller checks the step again with answers from right before the call (I7).
 
+mod drain;
 mod growth;
 mod window;
 
 use std::fmt;
 
+pub use self::drain::{awaited_drain, drain};
 pub use self::growth::{
     addition, amnesia, duplicate_url, free_machines, kept_out, machine_and_generation, member_name,
     parity, promotion, removed_is_final,
@@ -34,7 +36,7 @@ pub struct Held {
 pub type Rule = fn(&Step, &Facts) -> Result<(), String>;
 
 /// Every rule. If several hold a step, people see the first.
-pub const RULES: [(Invariant, Rule); 18] = [
+pub const RULES: [(Invariant, Rule); 19] = [
     (Invariant::OneCluster, one_cluster),
     (Invariant::Freshness, freshness),
     (Invariant::Identity, identity),
@@ -52,6 +54,7 @@ pub const RULES: [(Invariant, Rule); 18] = [
     (Invariant::Addition, addition),
     (Invariant::Leader, leader),
     (Invariant::Window, window),
+    (Invariant::Drain, drain),
     (Invariant::Settle, settle),
 ];
 

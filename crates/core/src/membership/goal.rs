@@ -1,5 +1,7 @@
 //! The desired state: how many voters, on which machines.
 
+use crate::crd::AwaitedDrain;
+
 /// The desired members, by the spec and the marks on machines.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Goal {
@@ -10,6 +12,17 @@ pub struct Goal {
     /// Whether voters that are lost by silence or corruption are removed, or only reported (`nodeLoss.action: ReportOnly`).
     /// Those that a person or provider has confirmed as lost are removed either way.
     pub remove_lost: bool,
+    /// `None`: the machines run no applications.
+    pub drains: Option<Drains>,
+}
+
+/// How far the drains of the machines' Nodes are (I24).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Drains {
+    /// The machine whose drain was last asked for.
+    pub awaited: Option<AwaitedDrain>,
+    /// Machines that are drained.
+    pub done: Vec<String>,
 }
 
 /// A machine of the inventory.
@@ -61,6 +74,11 @@ impl Candidate {
 }
 
 impl Goal {
+    /// The machine whose drain was last asked for.
+    pub(super) fn awaited_drain(&self) -> Option<&AwaitedDrain> {
+        self.drains.as_ref()?.awaited.as_ref()
+    }
+
     /// The machine of this name.
     pub fn machine(&self, name: &str) -> Option<&Candidate> {
         self.machines.iter().find(|machine| machine.name == name)

@@ -39,6 +39,8 @@ pub enum Invariant {
     Settle,
     /// I23: a machine restarts only while etcd can do without its member.
     Window,
+    /// I24: a healthy voter is removed only after its machine has been drained.
+    Drain,
     /// C.1: `nodeLoss` decides about lost voters whose loss is not confirmed.
     NodeLoss,
 }
@@ -64,6 +66,7 @@ impl Invariant {
             Self::OneCluster => "I18",
             Self::Settle => "I20",
             Self::Window => "I23",
+            Self::Drain => "I24",
             Self::NodeLoss => "nodeLoss",
         }
     }

@@ -31,11 +31,11 @@ mod verdict;
 mod views;
 
 pub use alarm::alarm;
-pub use check::{Held, RULES, Rule, check, machine_and_generation, member_name};
+pub use check::{Held, RULES, Rule, awaited_drain, check, machine_and_generation, member_name};
 pub use evidence::evidence;
 pub use facts::{Departed, Facts, Health, Loss, Member, Progress, Role};
 pub use founding::{FoundingFacts, FoundingStep, LedgerRecord, founders, founding_step};
-pub use goal::{Candidate, Goal, MAX_ATTEMPTS, Marks};
+pub use goal::{Candidate, Drains, Goal, MAX_ATTEMPTS, Marks};
 pub use history::History;
 pub use invariant::Invariant;
 pub use operation::Outcome;

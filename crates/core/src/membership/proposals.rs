@@ -158,13 +158,15 @@ fn surplus(facts: &Facts, proposals: &mut Vec<Proposal>) {
         let place = |name: &String| facts.goal.machines.iter().position(|m| m.name == *name);
         machine.and_then(place).unwrap_or(usize::MAX)
     };
-    // The largest key goes first: a leaving voter, a follower, in the fullest failure domain, last in the inventory.
+    // The largest key goes first: a leaving voter, one that is being drained, a follower, in the fullest failure domain, last in
+    // the inventory.
     let target = facts
         .voters()
         .filter(|member| member.loss.is_none())
         .max_by_key(|member| {
             (
                 member.leaving.is_some(),
+                drain_rank(member, facts),
                 facts.leader != Some(member.id),
                 crowd(facts, member.failure_domain.as_ref()),
                 order(member.machine.as_ref()),
@@ -179,6 +181,25 @@ fn surplus(facts: &Facts, proposals: &mut Vec<Proposal>) {
             )
         });
         remove(member, &why, facts, proposals);
+    }
+}
+
+/// How the last drain that was asked for bears on which surplus voter goes. The greatest goes first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum DrainRank {
+    /// Its machine was told to leave, and is to stay after all.
+    TakenBack,
+    Undrained,
+    /// Another choice would move its pods back, and those of another machine away.
+    Begun,
+}
+
+fn drain_rank(member: &Member, facts: &Facts) -> DrainRank {
+    let awaited = facts.goal.awaited_drain();
+    match awaited.filter(|awaited| member.machine.as_ref() == Some(&awaited.machine)) {
+        None => DrainRank::Undrained,
+        Some(awaited) if awaited.requested && member.leaving.is_none() => DrainRank::TakenBack,
+        Some(_) => DrainRank::Begun,
     }
 }
 

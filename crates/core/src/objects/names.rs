@@ -20,9 +20,19 @@ pub const NODE_LABEL_POOL: &str = "node-restriction.kubernetes.io/seedbed-node-p
 pub const NODE_LABEL_CONTROL_PLANE: &str = "node-restriction.kubernetes.io/seedbed-control-plane";
 /// Label of such a Node with its pool's `drain.timeout`, in seconds.
 pub const NODE_LABEL_DRAIN_TIMEOUT: &str = "node-restriction.kubernetes.io/seedbed-drain-timeout";
-/// Label of such a Node if its pool's `rollout.onDrainTimeout` is `Wait`.
+/// Label of such a Node if its pool's `rollout.onDrainTimeout` is `Delete`.
 #[doc(hidden)]
-pub const NODE_LABEL_DRAIN_WAITS: &str = "node-restriction.kubernetes.io/seedbed-drain-waits";
+pub const NODE_LABEL_DRAIN_DELETES: &str = "node-restriction.kubernetes.io/seedbed-drain-deletes";
+/// Label of such a Node with its pool's `rollout.maxUnavailable`, if that is more than 1.
+#[doc(hidden)]
+pub const NODE_LABEL_MAX_UNAVAILABLE: &str =
+    "node-restriction.kubernetes.io/seedbed-max-unavailable";
+/// Label of such a Node with the port of its agent.
+#[doc(hidden)]
+pub const NODE_LABEL_AGENT_PORT: &str = "node-restriction.kubernetes.io/seedbed-agent-port";
+/// Kubernetes' taint of a Node whose machine is off: its pods are deleted and their volumes detached without its kubelet.
+#[doc(hidden)]
+pub const TAINT_OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
 /// Label of the founders' Nodes, on which the operator of `seedbed up` may run before it has labelled any Node.
 #[doc(hidden)]
 pub const NODE_LABEL_FOUNDER: &str = "node-restriction.kubernetes.io/founder";
@@ -112,6 +122,12 @@ pub const ANNOTATION_GIVEN_UP: &str = "seedbed.dev/given-up";
 /// Annotation that the operator sets on an EtcdCluster: how long the removal of a working voter waits for the API server on
 /// its machine to stop, as a Go duration.
 pub const ANNOTATION_REMOVAL_DELAY: &str = "seedbed.dev/removal-delay";
+/// Annotation that the operator sets on an EtcdCluster whose machines have Nodes: those that are drained, separated by commas.
+#[doc(hidden)]
+pub const ANNOTATION_DRAINED: &str = "seedbed.dev/drained";
+/// Annotation on a ControlPlane or NodePool with its `status.turn.since`: the next Node does not wait for `rollout.waitFor`.
+#[doc(hidden)]
+pub const ANNOTATION_SKIP_WAIT: &str = "seedbed.dev/skip-wait";
 /// Annotation on an EtcdCluster: the name of the EtcdRestore that is replacing its members. The operator sets and removes it.
 pub const ANNOTATION_RESTORING: &str = "seedbed.dev/restoring";
 /// Annotation on a ControlPlane: the hash of the rollout's plan that a person has approved.

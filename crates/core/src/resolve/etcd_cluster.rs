@@ -226,9 +226,13 @@ fn rollout(checker: &mut Checker, spec: &EtcdClusterSpec) -> Rollout {
             "is only for a ControlPlane; remove it",
         );
     }
+    let without_nodes = "does nothing for machines that become no Nodes; remove it";
     if rollout.drain.is_some() {
-        let message = "does nothing for machines that become no Nodes; remove it";
-        checker.invalid("spec.rollout.drain", message);
+        checker.invalid("spec.rollout.drain", without_nodes);
+    }
+    let given = spec.rollout.as_ref();
+    if given.is_some_and(|rollout| rollout.wait_for.is_some()) {
+        checker.invalid("spec.rollout.waitFor", without_nodes);
     }
     rollout
 }

@@ -76,12 +76,10 @@ pub enum Act {
         /// When the drain began.
         since: Timestamp,
     },
-    /// Drain and delete the Node of a machine that is reimaged, and clear its Secrets. No other machine takes its place.
+    /// Take a machine that is reimaged out of service, and clear its Secrets. No other machine takes its place.
     TakeOut {
         /// Name of the machine.
         machine: String,
-        /// When the drain began.
-        since: Timestamp,
     },
     /// Request a window, in which etcd can do without a machine.
     AskForWindow {
@@ -110,7 +108,7 @@ impl Act {
         match self {
             Self::Release { machine, .. }
             | Self::Drain { machine, .. }
-            | Self::TakeOut { machine, .. }
+            | Self::TakeOut { machine }
             | Self::AskForWindow { machine, .. }
             | Self::Restart { machine, .. }
             | Self::CloseWindow { machine } => machine,

@@ -46,16 +46,12 @@ impl Drain {
         is_due.then_some(how)
     }
 
-    /// The same for a control-plane machine that is reimaged, which ends its pods like another minor release. Its Node takes no
-    /// new pods in any case.
-    pub fn before_image(wanted: Option<RolloutDrain>, repels_pods: bool) -> Self {
+    /// The same before a reboot, which ends the pods like another minor release.
+    pub(super) fn before_reboot(wanted: Option<RolloutDrain>, repels_pods: bool) -> Option<Self> {
         match wanted {
-            Some(RolloutDrain::Never) => Self::Cordon,
-            Some(RolloutDrain::Minor | RolloutDrain::Always) => Self::Evict,
-            None => match repels_pods {
-                true => Self::Cordon,
-                false => Self::Evict,
-            },
+            Some(RolloutDrain::Never) => None,
+            None if repels_pods => Some(Self::Cordon),
+            Some(RolloutDrain::Minor | RolloutDrain::Always) | None => Some(Self::Evict),
         }
     }
 }
@@ -93,8 +89,8 @@ mod tests {
             let found = [&minor, &patch, &files];
             let found = found.map(|change| Drain::before(change, wanted, repels_pods));
             assert_eq!(found, expected, "{wanted:?}, {repels_pods}");
-            let imaged = Drain::before_image(wanted, repels_pods);
-            assert_eq!(imaged, expected[0].unwrap_or(Drain::Cordon), "{wanted:?}");
+            let rebooted = Drain::before_reboot(wanted, repels_pods);
+            assert_eq!(rebooted, expected[0], "{wanted:?}");
         }
     }
 }

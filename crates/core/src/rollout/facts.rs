@@ -56,8 +56,8 @@ pub struct Facts {
     pub windows: BTreeMap<String, String>,
     /// The machine whose window is open, and its request.
     pub open_window: Option<(String, String)>,
-    /// Why some machines lack images of the plan; `None`: all have them. Only known in step Pull.
-    pub images: Option<String>,
+    /// Why step Pull cannot end: some machines lack images of the plan, or the next Node has to wait for its turn.
+    pub unprepared: Option<String>,
     /// Why no machine may begin now; `None`: everything is healthy.
     pub unsettled: Option<String>,
     /// Set while no maintenance window is open. `None`: one is open, or none is configured.

@@ -246,6 +246,7 @@ impl<'a> MachineGroup<'a> {
             source: String::new(),
             most: pool.max_unavailable,
             closed: Closed::at(&self.rollout.windows, now),
+            awaited_turn: None,
             drain: self.rollout.drain,
             recorded: WorkerRolloutStatus::default(),
             version: pool.cluster.version.to_string(),

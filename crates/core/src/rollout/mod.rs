@@ -14,7 +14,7 @@
 //! - `in_place`: what an agent can change on its machine; `drain`: what happens to the Node before that
 //! - `step` and `wait`: steps, waits and failures as types, and the text in which a status stores them
 //! - `questions`: the reasons to ask a person; `class`: how much a plan interrupts; `seed`: what people and etcd say
-//! - `reload`: files that take effect without a restart
+//! - `reload`: files that take effect without a restart; `turn`: when a Node has to wait for those of other objects
 //! - [`workers`]: the workers of a node pool, which have no etcd members and follow rules of their own
 
 mod act;
@@ -36,6 +36,8 @@ mod served;
 mod step;
 #[cfg(test)]
 mod tests;
+#[doc(hidden)]
+pub mod turn;
 mod wait;
 #[doc(hidden)]
 pub mod wave;

@@ -4,7 +4,6 @@
 //! elsewhere, it holds no state: it leaves while all others serve, and comes back once it is reimaged.
 
 use super::act::{Act, Begun};
-use super::drain::drained_since;
 use super::facts::{Facts, Running, Serving};
 use super::questions::{unanswered, with_risk};
 use crate::crd::{RolloutPhase, RolloutStep};
@@ -98,9 +97,7 @@ fn without_member(facts: &Facts, machine: &Serving, step: RolloutStep) -> (Begun
     }
     let act = Act::TakeOut {
         machine: name.clone(),
-        since: drained_since(facts.recorded.since.as_deref(), facts.now, facts.watched),
     };
-    // The drain is timed from the beginning of this step.
     let act = (step == RolloutStep::Replace).then_some(act);
     let text = format!("the Node of {name} is being drained and deleted");
     let begun = Begun::Waits(RolloutPhase::Rolling, RolloutStep::Replace, text);

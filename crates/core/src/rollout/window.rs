@@ -343,7 +343,7 @@ pub(super) fn step(
     let (recorded, name, kind) = (&facts.recorded, &machine.name, kind(machine));
     let is_on_record =
         (recorded.machine.as_ref(), recorded.plan.as_ref()) == (Some(name), Some(plan));
-    let waits = facts.images.clone();
+    let waits = facts.unprepared.clone();
     let restart = |act| (kind, Wait::Request.message(name), act);
     match (recorded.step.filter(|_| is_on_record), machine.drain()) {
         (Some(RolloutStep::Pull), Some(how)) if waits.is_none() => {

@@ -27,6 +27,7 @@ use crate::crd::{
 };
 use crate::domain::{rfc3339, untrusted};
 use crate::machine::KubeletChange;
+use crate::out_of_service::turn::Need;
 
 /// An action for a worker on record.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -126,6 +127,26 @@ pub fn next(facts: &Facts) -> Decision {
     decision
 }
 
+/// What the rollout needs of the turn to take Nodes out of service. A worker that is reimaged asks for it itself.
+#[doc(hidden)]
+pub fn need(facts: &Facts) -> Need {
+    let loses_pods = |entry: &ChangingWorker| {
+        let mut workers = facts.workers.iter();
+        workers.any(|worker| worker.name == entry.name && facts.loses_pods(worker))
+    };
+    let recorded = &facts.recorded.machines;
+    let is_new = |entry: &&ChangingWorker| recorded.iter().all(|old| old.name != entry.name);
+    let decided = next(facts).record.unwrap_or_default();
+    let is_down =
+        |worker: &Worker| facts.awaits(worker) || worker.node.is_some_and(|node| !node.is_ready);
+    Need {
+        wants_next: decided.machines.iter().filter(is_new).any(loses_pods),
+        has_nodes_out: recorded.iter().any(loses_pods),
+        is_recovering: !recorded.is_empty()
+            || (facts.recorded.plan.is_some() && facts.workers.iter().any(is_down)),
+    }
+}
+
 /// Adds the result of an action to the record: it is done, or why not.
 pub fn note(record: &mut WorkerRolloutStatus, act: &Act, done: Result<(), String>, now: Timestamp) {
     let mut machines = record.machines.iter_mut();
@@ -153,13 +174,18 @@ fn begin(facts: &Facts, plan: WorkerPlan, mut changing: Vec<ChangingWorker>) -> 
     if may_begin && !due.is_empty() {
         held = self::held(facts, &plan, &due, &idle);
         if held.is_none() {
-            let begun = chosen(facts, &due, &idle, busy.len());
+            let mut begun = chosen(facts, &due, &idle, busy.len());
             if begun.is_empty() {
                 let phase = match is_awaited {
                     true => RolloutPhase::Rolling,
                     false => RolloutPhase::Held,
                 };
                 held = Some((phase, away(facts.most, &idle).into()));
+            } else if let Some(why) = &facts.awaited_turn {
+                begun.retain(|worker| !facts.loses_pods(worker));
+                held = begun
+                    .is_empty()
+                    .then(|| (RolloutPhase::Held, why.clone().into()));
             }
             match facts.reimages() {
                 true => released.extend(begun.iter().map(|worker| worker.name.clone())),

@@ -7,6 +7,7 @@ use k8s_openapi::api::core::v1::Pod;
 
 use crate::crd::OnDrainTimeout;
 use crate::domain::{rfc3339, untrusted};
+use crate::out_of_service::Pods;
 
 /// The default of `drain.timeout`.
 pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(600);
@@ -31,7 +32,7 @@ impl From<Duration> for DrainLimit {
     fn from(timeout: Duration) -> Self {
         Self {
             timeout,
-            then: OnDrainTimeout::Delete,
+            then: OnDrainTimeout::default(),
         }
     }
 }
@@ -52,9 +53,7 @@ impl DrainLimit {
 
     /// Whether a pod was told to end and has not, although both it and the drain have had their time. Its machine may be dead.
     pub fn gives_up_on(self, pod: &Pod, started: Timestamp, now: Timestamp) -> bool {
-        let due = pod.metadata.deletion_timestamp.as_ref();
-        phase(started, self.timeout, now) == Phase::Over
-            && due.is_some_and(|due| now.duration_since(due.0) >= LAST_GRACE)
+        phase(started, self.timeout, now) == Phase::Over && progress(pod, now) == Pods::Overdue
     }
 
     /// What a drain waits for. `left` has the state of each pod, and `is_refused` says that one of them may not be evicted.
@@ -154,19 +153,58 @@ pub fn is_mirror(pod: &Pod) -> bool {
     annotations.is_some_and(|all| all.contains_key("kubernetes.io/config.mirror"))
 }
 
-/// Whether a pod has to leave, as in `kubectl drain`. Static pods, pods of DaemonSets and pods that have ended stay.
+/// Whether a pod has to leave a Node that comes back, as in `kubectl drain`.
 pub fn has_to_leave(pod: &Pod) -> bool {
     let annotations = pod.metadata.annotations.as_ref();
-    let mut owners = pod.metadata.owner_references.iter().flatten();
-    let daemon = owners.any(|owner| owner.controller == Some(true) && owner.kind == "DaemonSet");
-    let phase = pod
-        .status
-        .as_ref()
-        .and_then(|status| status.phase.as_deref());
-    let ended = matches!(phase, Some("Succeeded" | "Failed"));
     // Without it, nothing would end the drain of the only Node, or uncordon that Node.
     let is_operator = annotations.is_some_and(|all| all.contains_key(STAYS));
-    !is_mirror(pod) && !daemon && !ended && !is_operator
+    can_move(pod) && !is_operator
+}
+
+/// Whether a pod has to leave a Node that is deleted, and whose drain began at `started`. A pod that has come back in spite of the
+/// cordon would do so for ever.
+#[doc(hidden)]
+pub fn has_to_leave_for_good(pod: &Pod, started: Timestamp) -> bool {
+    let mut tolerations = pod.spec.iter().flat_map(|spec| &spec.tolerations).flatten();
+    let ignores_cordon = tolerations.any(|toleration| {
+        let key = toleration.key.as_deref().unwrap_or_default();
+        let effect = toleration.effect.as_deref().unwrap_or_default();
+        matches!(key, "" | "node.kubernetes.io/unschedulable")
+            && matches!(effect, "" | "NoSchedule")
+    });
+    let created = pod.metadata.creation_timestamp.as_ref();
+    let has_returned = ignores_cordon && created.is_some_and(|created| created.0 > started);
+    can_move(pod) && (is_stateful(pod) || !has_returned)
+}
+
+/// Static pods, pods of DaemonSets and pods that have ended do not go on elsewhere.
+#[doc(hidden)]
+pub fn can_move(pod: &Pod) -> bool {
+    let status = pod.status.as_ref();
+    let phase = status.and_then(|status| status.phase.as_deref());
+    let has_ended = matches!(phase, Some("Succeeded" | "Failed"));
+    !is_mirror(pod) && !is_controlled_by(pod, "DaemonSet") && !has_ended
+}
+
+/// Whether the pod's successor starts only once this one is deleted.
+#[doc(hidden)]
+pub fn is_stateful(pod: &Pod) -> bool {
+    is_controlled_by(pod, "StatefulSet")
+}
+
+fn is_controlled_by(pod: &Pod, kind: &str) -> bool {
+    let mut owners = pod.metadata.owner_references.iter().flatten();
+    owners.any(|owner| owner.controller == Some(true) && owner.kind == kind)
+}
+
+/// How far a pod is with leaving.
+#[doc(hidden)]
+pub fn progress(pod: &Pod, now: Timestamp) -> Pods {
+    match &pod.metadata.deletion_timestamp {
+        None => Pods::Running,
+        Some(due) if now.duration_since(due.0) >= LAST_GRACE => Pods::Overdue,
+        Some(_) => Pods::Ending,
+    }
 }
 
 #[cfg(test)]
@@ -193,6 +231,26 @@ mod tests {
         assert!(!has_to_leave(&pod(
             json!({"status": {"phase": "Succeeded"}})
         )));
+    }
+
+    #[test]
+    fn a_node_that_is_deleted_keeps_only_pods_that_ignore_its_cordon() {
+        let started = Timestamp::from_second(100).unwrap();
+        let leaves = |kind: &str, created: i64, tolerations: Value| {
+            let owner = json!({"apiVersion": "apps/v1", "kind": kind, "name": "x", "uid": "1", "controller": true});
+            let metadata = json!({
+                "annotations": {STAYS: ""},
+                "creationTimestamp": Timestamp::from_second(created).unwrap(),
+                "ownerReferences": [owner],
+            });
+            let spec = json!({"containers": [], "tolerations": tolerations});
+            has_to_leave_for_good(&pod(json!({"metadata": metadata, "spec": spec})), started)
+        };
+        let everything = || json!([{"operator": "Exists"}]);
+        assert!(leaves("ReplicaSet", 200, json!([])));
+        assert!(leaves("ReplicaSet", 50, everything()));
+        assert!(!leaves("ReplicaSet", 200, everything()));
+        assert!(leaves("StatefulSet", 200, everything()));
     }
 
     #[test]

@@ -38,6 +38,8 @@ pub struct NodeView {
 /// Annotation in which kubeadm keeps the socket of a Node's container runtime while its gate `NodeLocalCRISocket` is off.
 pub const CRI_SOCKET: &str = "kubeadm.alpha.kubernetes.io/cri-socket";
 
+const UNREACHABLE: &str = "node.kubernetes.io/unreachable";
+
 impl From<Node> for NodeView {
     fn from(node: Node) -> Self {
         let (our_labels, ready) = (our_labels(&node), is_node_ready(&node));
@@ -66,7 +68,7 @@ impl NodeView {
     /// Whether its kubelet has stopped reporting, as the controller manager says in a taint.
     #[doc(hidden)]
     pub fn is_silent(&self) -> bool {
-        self.has_taint("node.kubernetes.io/unreachable")
+        self.has_taint(UNREACHABLE)
     }
 
     #[doc(hidden)]
@@ -103,6 +105,24 @@ pub fn is_node_ready(node: &Node) -> bool {
     let conditions = status.and_then(|status| status.conditions.as_ref());
     let mut conditions = conditions.into_iter().flatten();
     conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True")
+}
+
+/// Whether the controller manager says that the kubelet of a Node has stopped reporting.
+#[doc(hidden)]
+pub fn is_node_silent(node: &Node) -> bool {
+    has_taint(node, UNREACHABLE)
+}
+
+#[doc(hidden)]
+pub fn has_taint(node: &Node, key: &str) -> bool {
+    let mut taints = node.spec.iter().flat_map(|spec| &spec.taints).flatten();
+    taints.any(|taint| taint.key == key)
+}
+
+/// Whether a Node takes no new pods.
+#[doc(hidden)]
+pub fn is_cordoned(node: &Node) -> bool {
+    node.spec.as_ref().and_then(|spec| spec.unschedulable) == Some(true)
 }
 
 /// Whether a Node has kubeadm's label for control planes, which no kubelet may set.

@@ -14,6 +14,7 @@ use seedbed_core::rollout::PlanStep;
 
 use super::facts::Facts;
 use super::finding::{Cause, Finding};
+use super::leaving::Owner;
 use super::machine::{Machine, State};
 use super::shell::Shell;
 use crate::view::{is_outdated, rotation_step};
@@ -268,8 +269,18 @@ pub(super) fn of_pool(
                 facts.shell.seedbed_for("explain", &[&name]),
             )
     };
+    let leaving = Owner::of_pool(pool).finding(&facts.shell, facts.view.now);
+    let leaving = leaving.map(|finding| Finding {
+        is_concern: finding.severity.needs_a_person(),
+        ..finding
+    });
+    let is_blocked = leaving
+        .as_ref()
+        .is_some_and(|finding| finding.cause == Cause::DrainBlocked);
     Some(match node_pool::progress(pool) {
+        Phase::Stalled if is_blocked => leaving?,
         Phase::Stalled | Phase::Paused => needs_person("waits for you"),
+        _ if let Some(finding) = leaving => finding,
         _ if let Some(step) = pool_step(pool) => Finding::new(Cause::RollingOut, step),
         _ if is_explained || facts.phase != Phase::Ready => return None,
         Phase::Ready => return None,

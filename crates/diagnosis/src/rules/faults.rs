@@ -9,6 +9,7 @@ use seedbed_core::objects::ledger::is_restored;
 
 use super::facts::Facts;
 use super::finding::{Cause, Finding};
+use super::leaving::Owner;
 use super::machine::{Machine, State};
 use super::shell::{Shell, is_script};
 use super::{addons, delivery, pods};
@@ -39,7 +40,14 @@ pub(super) fn of_machines(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Vec<Fi
                 let evidence = own
                     .iter()
                     .flat_map(|it| [&it.message].into_iter().chain(&it.evidence));
-                found.push(of_fault(&facts.shell, machine, cause).because(evidence));
+                let finding = of_fault(&facts.shell, machine, cause);
+                found.push(with_way_out(facts, machine, finding).because(evidence));
+            }
+            State::Unreachable => {
+                let name = machine.name;
+                let finding =
+                    Finding::new(Cause::MachineDown, format!("{name} is down or cut off"));
+                found.push(with_way_out(facts, machine, finding.on(name)));
             }
             State::Changing | State::Leaving if !facts.probes.is_overdue => {}
             State::Joining
@@ -83,6 +91,20 @@ pub(super) fn of_machines(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Vec<Fi
         }
     }
     found
+}
+
+/// Says how to declare a machine gone, unless its agent shows that it is alive.
+fn with_way_out(facts: &Facts<'_>, machine: &Machine<'_>, finding: Finding) -> Finding {
+    let may_be_dead = finding.cause == Cause::MachineDown
+        || (finding.cause == Cause::NodeNotReady && machine.agent.is_none());
+    if !may_be_dead {
+        return finding;
+    }
+    let owner = machine.pool.map_or_else(
+        || Owner::of_control_plane(&facts.view.control_plane),
+        Owner::of_pool,
+    );
+    owner.with_way_out(finding, machine, &facts.shell)
 }
 
 /// What is wrong with pods and services, whatever the state of their machines.

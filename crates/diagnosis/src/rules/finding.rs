@@ -72,6 +72,7 @@ causes! {
     Moved,
     AwaitingApproval,
     LeaderMissing,
+    DrainBlocked,
     DeliveryFailed,
     AwaitingMachines,
     AwaitingRestart,
@@ -100,6 +101,9 @@ causes! {
     Unprotected,
     // This ends by itself.
     OperatorLate,
+    Leaving,
+    AwaitingTurn,
+    AwaitingRecovery,
     RollingOut,
     Rotating,
     Joining,

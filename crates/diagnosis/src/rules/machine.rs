@@ -4,8 +4,8 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use seedbed_core::conditions::{FOUNDED, MEMBERSHIP_SETTLED};
 use seedbed_core::crd::{
-    self, AgentStatus, EtcdCluster, MachineStatus, MemberRole, MemberStatus, NodeFault, NodePool,
-    RolloutPhase, WorkerStatus,
+    self, AgentStatus, EtcdCluster, LeavingStage, MachineStatus, MemberRole, MemberStatus,
+    NodeFault, NodePool, RolloutPhase, WorkerStatus,
 };
 use seedbed_core::machine::member::MemberFault;
 use seedbed_core::membership::MAX_ATTEMPTS;
@@ -15,6 +15,7 @@ use seedbed_core::objects::ledger::{self, is_restored};
 
 use super::facts::{Facts, STARTING, outdated_since};
 use super::finding::Cause;
+use super::leaving::Owner;
 use super::pods;
 use crate::probes::{Node, Port, Service};
 use crate::{Phase, Tone, find, node_pool};
@@ -34,6 +35,8 @@ pub enum State {
     /// Something restarts there on purpose.
     Changing,
     Leaving,
+    /// It is no longer needed, but keeps its Node until it answers or is declared gone.
+    Unreachable,
     Broken(Cause),
 }
 
@@ -41,7 +44,7 @@ impl State {
     pub fn tone(self) -> Tone {
         match self {
             Self::Serving | Self::Spare => Tone::Healthy,
-            Self::Broken(Cause::MachineDown) => Tone::Critical,
+            Self::Broken(Cause::MachineDown) | Self::Unreachable => Tone::Critical,
             Self::Broken(_) => Tone::Warning,
             _ => Tone::Progressing,
         }
@@ -56,7 +59,7 @@ impl State {
             Self::Joining => "is joining",
             Self::Changing => "is being updated",
             Self::Leaving => "is leaving",
-            Self::Broken(Cause::MachineDown) => "does not answer",
+            Self::Broken(Cause::MachineDown) | Self::Unreachable => "does not answer",
             Self::Broken(_) => "needs attention",
         })
     }
@@ -98,7 +101,12 @@ pub struct Machine<'a> {
 
 pub(super) fn all<'a>(facts: &Facts<'a>) -> Vec<Machine<'a>> {
     let rows = facts.view.status().into_iter().flat_map(|it| &it.machines);
-    let mut all: Vec<_> = rows.map(|row| server(facts, row)).collect();
+    let servers = rows.map(|row| server(facts, row)).collect();
+    let mut all = with_leaving(
+        servers,
+        &Owner::of_control_plane(&facts.view.control_plane),
+        None,
+    );
     all.extend(facts.pools.iter().flat_map(|pool| workers(facts, pool)));
     all
 }
@@ -108,7 +116,36 @@ pub(super) fn workers<'a>(
     pool: &'a NodePool,
 ) -> impl Iterator<Item = Machine<'a>> {
     let rows = pool.status.iter().flat_map(|status| &status.machines);
-    rows.map(move |row| worker(facts, pool, row))
+    let workers = rows.map(|row| worker(facts, pool, row)).collect();
+    with_leaving(workers, &Owner::of_pool(pool), Some(pool)).into_iter()
+}
+
+/// Corrects the state of the `machines` that are out of service, and adds those that the spec does not list.
+fn with_leaving<'a>(
+    mut machines: Vec<Machine<'a>>,
+    owner: &Owner<'a>,
+    pool: Option<&'a NodePool>,
+) -> Vec<Machine<'a>> {
+    for row in owner.rows.iter().filter(|row| !row.stage.is_over()) {
+        let machine = match machines.iter().position(|machine| machine.name == row.name) {
+            Some(place) => &mut machines[place],
+            None => machines.push_mut(Machine {
+                name: &row.name,
+                state: State::Leaving,
+                pool,
+                is_server: pool.is_none() && row.pool.is_none(),
+                destination: row.address.as_ref().unwrap_or(&row.name),
+                ..Machine::default()
+            }),
+        };
+        let is_needed = !matches!(machine.state, State::Spare | State::Queued | State::Leaving);
+        machine.state = match row.stage {
+            LeavingStage::Unreachable | LeavingStage::Waiting if is_needed => machine.state,
+            LeavingStage::Unreachable => State::Unreachable,
+            _ => State::Leaving,
+        };
+    }
+    machines
 }
 
 /// The machines of an EtcdCluster, as far as it knows them. Its ControlPlane knows more of those that it owns.

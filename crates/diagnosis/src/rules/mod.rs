@@ -1,7 +1,8 @@
 //! The rules: facts go in, and findings come out. Consequences fold into their cause.
 //!
 //! `machine` gives each machine a state, and `faults` explains the broken ones. `cluster` has what stops everything, `object` what
-//! any kind may wait for, `changes` what is planned, `delivery` what the seed's delivery reports, `pods` what the pod check has found, `addons` what is optional, and `upkeep` the rest. `outage` takes over when no
+//! any kind may wait for, `changes` what is planned, `leaving` what is out of service, `delivery` what the seed's delivery
+//! reports, `pods` what the pod check has found, `addons` what is optional, and `upkeep` the rest. `outage` takes over when no
 //! object can be read. `ready` says when `seedbed up` may end, and `shell` writes the commands.
 
 mod addons;
@@ -11,6 +12,7 @@ mod delivery;
 mod facts;
 mod faults;
 mod finding;
+mod leaving;
 mod machine;
 mod object;
 mod outage;
@@ -34,6 +36,7 @@ pub use self::facts::Facts;
 pub(crate) use self::faults::due_for_set_up;
 pub use self::faults::of_probes;
 pub use self::finding::{Cause, Finding, capitalized};
+use self::leaving::Owner;
 pub use self::machine::{Machine, State, of_members};
 pub(crate) use self::object::{Object, stall_in_words};
 pub use self::outage::{of_api_servers, of_outage, of_restore};
@@ -52,9 +55,14 @@ pub(crate) fn of_control_plane<'a>(facts: &Facts<'a>) -> (Vec<Finding>, Vec<Mach
 
 /// Without the `facts` of its control plane, nothing is said of single workers.
 pub(crate) fn of_node_pool(pool: &Object<'_, NodePool>, facts: Option<&Facts<'_>>) -> Vec<Finding> {
-    let mut found = Vec::from_iter(pool.obstacle());
     // While it waits for an API server, its rows are old.
     let facts = facts.filter(|_| !pool.is_left_alone() && pool.progress != Phase::Preparing);
+    let leaving =
+        facts.and_then(|facts| Owner::of_pool(pool.object).finding(pool.shell, facts.view.now));
+    let obstacle = pool
+        .obstacle()
+        .filter(|_| !explains_stall(leaving.as_ref(), pool.conditions));
+    let mut found = Vec::from_iter(obstacle.into_iter().chain(leaving));
     if let Some(facts) = facts {
         let workers = Vec::from_iter(machine::workers(facts, pool.object));
         let mut of_workers = faults::of_machines(facts, &workers);
@@ -78,6 +86,12 @@ pub(crate) fn of_node_pool(pool: &Object<'_, NodePool>, facts: Option<&Facts<'_>
         found.extend(pool.unexplained());
     }
     found
+}
+
+/// Whether a blocked drain is why an object with these `conditions` is stalled.
+fn explains_stall(leaving: Option<&Finding>, conditions: &[Condition]) -> bool {
+    leaving.is_some_and(|finding| finding.cause == Cause::DrainBlocked)
+        && true_reason(conditions, STALLED) == Some(Reason::RolloutHeld)
 }
 
 pub(crate) fn of_etcd_cluster(etcd: &Object<'_, EtcdCluster>, now: Timestamp) -> Vec<Finding> {
@@ -202,7 +216,11 @@ fn findings(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Vec<Finding> {
     ]) && true_reason(view.conditions(), STALLED)
         == Some(Reason::RolloutHeld);
     if !facts.probes.operator.is_stopped() {
-        found.extend(cluster::of_phase(facts).filter(|_| !is_held_by_machine));
+        let leaving = Owner::of_control_plane(&view.control_plane).finding(&facts.shell, view.now);
+        let is_explained =
+            is_held_by_machine || explains_stall(leaving.as_ref(), view.conditions());
+        found.extend(cluster::of_phase(facts).filter(|_| !is_explained));
+        found.extend(leaving);
         found.extend(changes::of_control_plane(
             facts,
             machines,

@@ -211,9 +211,9 @@ fn a_member_is_given_up_only_while_the_rollout_says_so() {
         let desired = desired(&object, &fixture::control_plane(3), owner.clone());
         stored.metadata.owner_references = Some(vec![owner]);
         let is_told = json!(stored.annotations()) == *expected;
-        assert_eq!(knows_given_up(&object, Some(&stored)), is_told, "{step}");
+        assert_eq!(knows_status(&object, Some(&stored)), is_told, "{step}");
         stored = restored(&stored, desired).unwrap_or(stored);
         assert_eq!(json!(stored.annotations()), *expected, "{step}");
-        assert!(knows_given_up(&object, Some(&stored)), "{step}");
+        assert!(knows_status(&object, Some(&stored)), "{step}");
     }
 }

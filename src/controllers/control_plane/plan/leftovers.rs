@@ -1,12 +1,14 @@
 //! Tokens and Nodes that deleted NodePools have left in the workload cluster, and the next step for each.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Node;
-use seedbed_clients::workload::drain_rules::DRAIN_TIMEOUT;
+use kube::ResourceExt;
+use seedbed_clients::workload::drain_rules::{DRAIN_TIMEOUT, DrainLimit};
 use seedbed_clients::workload::is_control_plane_node;
+use seedbed_core::crd::OnDrainTimeout;
 use seedbed_core::domain::rfc3339;
 use seedbed_core::objects::names;
 
@@ -70,8 +72,71 @@ pub enum Step {
     Note(Timestamp),
     /// Do nothing before this time.
     Rest(Timestamp),
-    /// Drain it.
-    Drain { since: Timestamp, timeout: Duration },
+    /// Take it out of service.
+    TakeOut,
+}
+
+/// The Nodes of deleted pools that are on their way out.
+#[derive(Debug, Default)]
+pub struct Strays {
+    /// Their rest is over.
+    pub due: BTreeSet<String>,
+    /// Nobody was seen to delete their pools, so they rest until these times.
+    pub unseen: BTreeMap<String, Timestamp>,
+    /// No Node with a row in the status is missing here because of an error.
+    pub are_known: bool,
+}
+
+impl Strays {
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.due
+            .iter()
+            .chain(self.unseen.keys())
+            .map(String::as_str)
+    }
+
+    pub fn has(&self, name: &str) -> bool {
+        self.due.contains(name) || self.unseen.contains_key(name)
+    }
+}
+
+/// What a deleted pool has left in the labels of a Node.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Settings<'a> {
+    pub pool: Option<&'a str>,
+    pub drain_limit: DrainLimit,
+    pub max_unavailable: usize,
+    pub agent_port: Option<u16>,
+}
+
+impl Default for Settings<'_> {
+    fn default() -> Self {
+        Self {
+            pool: None,
+            drain_limit: DRAIN_TIMEOUT.into(),
+            max_unavailable: 1,
+            agent_port: None,
+        }
+    }
+}
+
+pub fn settings(node: &Node) -> Settings<'_> {
+    let label = |key: &str| node.labels().get(key).map(String::as_str);
+    let timeout = label(names::NODE_LABEL_DRAIN_TIMEOUT).and_then(|seconds| seconds.parse().ok());
+    let max_unavailable =
+        label(names::NODE_LABEL_MAX_UNAVAILABLE).and_then(|most| most.parse().ok());
+    Settings {
+        pool: label(names::NODE_LABEL_POOL),
+        drain_limit: DrainLimit {
+            timeout: timeout
+                .map_or(DRAIN_TIMEOUT, Duration::from_secs)
+                .min(LONGEST_TIMEOUT),
+            then: label(names::NODE_LABEL_DRAIN_DELETES)
+                .map_or(OnDrainTimeout::Wait, |_| OnDrainTimeout::Delete),
+        },
+        max_unavailable: max_unavailable.unwrap_or(1).max(1),
+        agent_port: label(names::NODE_LABEL_AGENT_PORT).and_then(|port| port.parse().ok()),
+    }
 }
 
 /// What the status says about a Node that is not drained before this time.
@@ -111,12 +176,7 @@ pub fn step(node: &Node, control_plane: &str, standing: &Standing, now: Timestam
     if now < since {
         return Step::Rest(since);
     }
-    let timeout = label(names::NODE_LABEL_DRAIN_TIMEOUT).and_then(|seconds| seconds.parse().ok());
-    let timeout = timeout.map_or(DRAIN_TIMEOUT, Duration::from_secs);
-    Step::Drain {
-        since,
-        timeout: timeout.min(LONGEST_TIMEOUT),
-    }
+    Step::TakeOut
 }
 
 #[cfg(test)]
@@ -191,10 +251,7 @@ mod tests {
         assert_eq!(step(&from("soon"), 100), Step::Note(at(115)));
         assert_eq!(step(&from("115"), 100), Step::Rest(at(115)));
         assert_eq!(step(&from("115"), 114), Step::Rest(at(115)));
-        let timeout = Duration::from_secs(60);
-        let since = at(115);
-        assert_eq!(step(&from("115"), 115), Step::Drain { since, timeout });
-        assert_eq!(step(&from("115"), 900), Step::Drain { since, timeout });
+        assert_eq!(step(&from("115"), 115), Step::TakeOut);
         // A time from a clock that was ahead is replaced.
         assert_eq!(step(&from("9999999"), 100), Step::Note(at(115)));
         for (key, value) in [
@@ -209,13 +266,29 @@ mod tests {
             labels.as_object_mut().unwrap().remove(key);
             assert_eq!(step(&labels, 100), Step::Leave, "without {key}");
         }
-        let mut unsaid = from("115");
-        unsaid
-            .as_object_mut()
-            .unwrap()
-            .remove(names::NODE_LABEL_DRAIN_TIMEOUT);
-        let timeout = DRAIN_TIMEOUT;
-        assert_eq!(step(&unsaid, 115), Step::Drain { since, timeout });
+    }
+
+    #[test]
+    fn a_node_without_settings_keeps_its_budgets_and_goes_alone() {
+        assert_eq!(settings(&node(&json!({}))), Settings::default());
+        assert_eq!(Settings::default().drain_limit.then, OnDrainTimeout::Wait);
+        let labelled = node(&json!({
+            names::NODE_LABEL_POOL: "db",
+            names::NODE_LABEL_DRAIN_TIMEOUT: "60",
+            names::NODE_LABEL_DRAIN_DELETES: "",
+            names::NODE_LABEL_MAX_UNAVAILABLE: "3",
+            names::NODE_LABEL_AGENT_PORT: "9443",
+        }));
+        let expected = Settings {
+            pool: Some("db"),
+            drain_limit: DrainLimit {
+                timeout: Duration::from_secs(60),
+                then: OnDrainTimeout::Delete,
+            },
+            max_unavailable: 3,
+            agent_port: Some(9443),
+        };
+        assert_eq!(settings(&labelled), expected);
     }
 
     /// Its pool may be missing because the seed was restored from an older backup. People need time to notice.
@@ -229,8 +302,7 @@ mod tests {
         assert_eq!(step(&labels, 100), Step::Note(at(3700)));
         labels[names::NODE_LABEL_DRAIN_FROM] = json!("3700");
         assert_eq!(step(&labels, 3699), Step::Rest(at(3700)));
-        let (since, timeout) = (at(3700), DRAIN_TIMEOUT);
-        assert_eq!(step(&labels, 3700), Step::Drain { since, timeout });
+        assert_eq!(step(&labels, 3700), Step::TakeOut);
         // The pool is recreated, and then deleted.
         labels[names::NODE_LABEL_POOL] = json!("db");
         assert_eq!(step(&labels, 100), Step::Note(at(115)));

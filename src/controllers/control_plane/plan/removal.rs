@@ -28,10 +28,15 @@ pub fn awaited(etcd: Option<&EtcdCluster>) -> Option<(&str, &str)> {
     Some((machine?, &pending.started_at))
 }
 
+/// The name by which an agent knows the pause for a removal that was recorded at this time.
+pub fn change_name(since: &str) -> String {
+    format!("removal since {since}")
+}
+
 /// The step for that machine. `None`: its agent has got it, is busy or silent, or no other API server could serve its clients.
 pub fn pause(etcd: Option<&EtcdCluster>, live: &Live) -> Option<Action> {
     let (machine, since) = awaited(etcd)?;
-    let name = format!("removal since {since}");
+    let name = change_name(since);
     let account = live.answers.account(&machine.parse().ok()?)?;
     let last = account.last_restart.as_ref();
     let is_told = last.is_some_and(|last| last.name == name) || account.is_restarting();

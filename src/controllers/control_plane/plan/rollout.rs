@@ -121,7 +121,7 @@ pub fn policy(
         .and_then(|upgrade| await_backup(upgrade, object, resolved, etcd));
     let facts = Facts {
         // Without an API server, images cannot be pulled ahead. The kubelet pulls them when it starts the pods.
-        images: live.images.clone().filter(|_| !is_down),
+        unprepared: live.images.clone().filter(|_| !is_down),
         versions: (
             oldest.map(|version| version.to_string()),
             resolved.versions.wanted.to_string(),

@@ -13,7 +13,7 @@ use seedbed_core::crd::{
 use seedbed_core::domain::{ClusterId, MemberId, parse_go_duration, peer_url, rfc3339};
 use seedbed_core::membership::MAX_ATTEMPTS;
 use seedbed_core::membership::{
-    Candidate, Facts, Goal, Loss, Marks, Operation, Recorded, RecordedMember, Step,
+    Candidate, Drains, Facts, Goal, Loss, Marks, Operation, Recorded, RecordedMember, Step,
 };
 use seedbed_core::objects::delivery::{Report, State};
 use seedbed_core::objects::{ledger, names};
@@ -118,7 +118,18 @@ pub fn goal(observed: &Observed, ledger: &Ledger, now: Timestamp) -> Goal {
         size: usize::try_from(spec.size).unwrap_or(0),
         machines: spec.machines.iter().map(candidate).collect(),
         remove_lost: action.unwrap_or_default() == NodeLossAction::RemoveMember,
+        drains: drains(&observed.cluster),
     }
+}
+
+/// What the ControlPlane says about the drains of its machines. `None`: they have no Nodes.
+fn drains(cluster: &EtcdCluster) -> Option<Drains> {
+    let done = cluster.annotations().get(names::ANNOTATION_DRAINED)?;
+    let status = cluster.status.as_ref();
+    Some(Drains {
+        awaited: status.and_then(|status| status.awaited_drain.clone()),
+        done: machines_in(done).map(str::to_owned).collect(),
+    })
 }
 
 /// The machine whose member a rollout removes without a replacement. The rollout of a stacked cluster is its ControlPlane's,

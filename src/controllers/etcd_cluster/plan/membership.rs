@@ -11,7 +11,7 @@ use seedbed_core::machine::member::MemberFault;
 use seedbed_core::membership::stored::StoredReason;
 use seedbed_core::membership::{
     Decision, Facts, Health, History, Invariant, Member, Operation, Outcome, ProbeRound, Progress,
-    Recorded, RecordedMember, Step, evidence, lacks_replacement, plan,
+    Recorded, RecordedMember, Step, awaited_drain, evidence, lacks_replacement, plan,
 };
 
 use super::super::observed::Observed;
@@ -61,6 +61,11 @@ pub struct Silence {
     pub since: String,
     /// For how much of it an operator was watching, a Go duration.
     pub watched: String,
+}
+
+/// Whether a rule holds a step as part of every change.
+fn is_routine(rule: Invariant) -> bool {
+    matches!(rule, Invariant::Settle | Invariant::Drain)
 }
 
 /// Evaluates a round of answers, and decides. Updates the ledger with what has become certain.
@@ -222,13 +227,13 @@ impl Membership {
             .push(row(now, &step.to_string(), because, None));
     }
 
-    /// Notes steps that are newly held, or held by another rule than before. The pause after a change (I20) does not count.
+    /// Notes steps that are newly held, or held by another rule than before. Routine waits do not count.
     fn note_holds(&mut self, stored: &[Row], now: Timestamp) {
         if self.is_unsure() {
             return;
         }
         let held = self.decision.held.iter();
-        for held in held.filter(|held| held.by != Invariant::Settle) {
+        for held in held.filter(|held| !is_routine(held.by)) {
             let by = held.by.code();
             let mut earlier = stored.iter().rev();
             let last = earlier.find(|row| row.step == held.step);
@@ -256,12 +261,13 @@ impl Membership {
             || self.is_resolved()
             || self.decision.step.is_some()
             || self.facts.learners().next().is_some()
+            || awaited_drain(&self.facts).is_some()
     }
 
-    /// Whether a step only waits for the pause after a change (I20), which ends by itself.
+    /// Whether a step only waits for the pause after a change (I20) or for a drain (I24), which end by themselves.
     pub(crate) fn is_pausing(&self) -> bool {
         let mut held = self.decision.held.iter();
-        held.any(|held| held.by == Invariant::Settle)
+        held.any(|held| is_routine(held.by))
     }
 
     /// Running members whose published machine config would still start them on an empty disk (I9), in one sentence.

@@ -52,7 +52,7 @@ impl<'a> Published<'a> {
         let published = configs.revision(key);
         let held_back = configs.held_back.get(key).map(String::as_str);
         GroupMachine {
-            address: node.and_then(|node| address(self.facts, node)),
+            address: node.and_then(|node| address(&self.facts.pool.cluster, node)),
             revisions: KnownRevisions {
                 published,
                 // A Node without a revision has just joined, and is about to be labelled.
@@ -84,10 +84,10 @@ impl<'a> Published<'a> {
     }
 }
 
-/// The address of a worker, as its Node claims.
-fn address(facts: &Facts<'_>, node: &Node) -> Option<IpAddr> {
+/// The address of a machine, as its Node claims.
+pub fn address(cluster: &seedbed_core::domain::ControlPlane, node: &Node) -> Option<IpAddr> {
     // The agent listens on the primary IP family of the cluster.
-    let ranges = &facts.pool.cluster.service_cidrs;
+    let ranges = &cluster.service_cidrs;
     let is_ipv6 = ranges.first().is_some_and(Cidr::is_ipv6);
     let is_its = |address: &IpAddr| address.is_ipv6() == is_ipv6 && is_of_a_machine(*address);
     claimed_addresses(node).find(is_its)

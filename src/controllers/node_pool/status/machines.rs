@@ -37,10 +37,7 @@ pub fn rows(
     let leaving = live.leaving.iter().map(|(name, text)| WorkerStatus {
         name: name.clone(),
         joined: Some(true),
-        message: Some(untrusted(
-            &format!("is being drained: {text}"),
-            Bound::RowMessage.limit(),
-        )),
+        message: Some(untrusted(text, Bound::RowMessage.limit())),
         ..WorkerStatus::default()
     });
     staying.chain(leaving).take(512).collect()

@@ -160,7 +160,7 @@ fn control_plane() -> Value {
         "profile": "Standard",
         "rollout": {
             "strategy": "Reprovision", "approval": "Manual", "drain": "Minor", "driftPolicy": "Overwrite", "onDrainTimeout": "Wait", "reboot": reboot(),
-            "windows": windows(), "follows": {"name": "a", "soak": "1h"},
+            "windows": windows(), "waitFor": wait_for(), "follows": {"name": "a", "soak": "1h"},
         },
         "scheduler": component("kube-scheduler"),
         "taints": taints(),
@@ -182,6 +182,7 @@ fn etcd_cluster() -> Value {
         "paused": false,
         "rollout": {
             "strategy": "InPlace", "approval": "Manual", "driftPolicy": "Overwrite", "onDrainTimeout": "Wait", "reboot": reboot(), "windows": windows(),
+            "waitFor": wait_for(),
         },
     });
     json_patch::merge(&mut spec, &more);
@@ -206,7 +207,7 @@ fn node_pool() -> Value {
         "replicas": 1,
         "rollout": {
             "approval": "Manual", "drain": "Minor", "driftPolicy": "Overwrite", "onDrainTimeout": "Wait", "reboot": reboot(), "maxUnavailable": 1,
-            "strategy": "InPlace", "windows": windows(),
+            "strategy": "InPlace", "windows": windows(), "waitFor": wait_for(),
         },
         "serverTLSBootstrap": true,
         "taints": taints(),
@@ -300,6 +301,13 @@ fn certificates() -> Value {
         "keyAlgorithm": "ECDSA-P256",
         "leafValidity": "8760h",
     })
+}
+
+fn wait_for() -> Value {
+    json!([
+        {"apiVersion": "longhorn.io/v1beta2", "resource": "volumes", "field": "status.robustness", "notIn": ["degraded"]},
+        {"apiVersion": "ceph.rook.io/v1", "resource": "cephclusters", "field": "status.ceph.health", "in": ["HEALTH_OK"]},
+    ])
 }
 
 fn windows() -> Value {

@@ -69,11 +69,23 @@ pub(super) fn goes_on(bytes: usize) -> bool {
 
 /// Whether all `count` pods of a Node are read.
 pub(super) fn pods(count: usize) -> bool {
-    let (found, all) = with_list(count, 64, async |client| {
-        crate::workload::pods_on(&client, "w-1").await.unwrap()
+    let found = with_list(count, 64, async |client| {
+        crate::workload::pods_on(&client, "w-1", |_| true)
+            .await
+            .unwrap()
     });
-    assert!(found.len() <= Bound::PodsOfNode.limit());
-    all && found.len() == count
+    assert!(found.pods.len() <= Bound::PodsOfNode.limit());
+    found.are_all && found.pods.len() == count
+}
+
+/// Whether `count` good objects of an entry of `rollout.waitFor` let the next Node go.
+pub(super) fn awaited(count: usize) -> bool {
+    let entry = json!({"apiVersion": "v1", "resource": "things", "field": "metadata.name", "notIn": ["bad"]});
+    let entry = serde_json::from_value(entry).unwrap();
+    let objection = with_list(count, 250, async |client| {
+        crate::workload::turn::awaited(&client, &entry).await
+    });
+    objection.is_none()
 }
 
 /// Whether all `count` labelled objects are read.

@@ -163,7 +163,7 @@ fn task(machine: &Machine<'_>) -> Option<Task> {
         State::Broken(_) => Some(Task::Repair),
         State::Serving => Some(Task::Visit),
         State::Spare | State::Queued => Some(Task::CheckSpare),
-        State::Joining | State::Changing | State::Leaving => None,
+        State::Joining | State::Changing | State::Leaving | State::Unreachable => None,
     }
 }
 

@@ -187,8 +187,7 @@ mod tests {
         );
         const MINOR: (&str, &str) = (
             "drain, fetch kubelet v1.37.1, restart kubelet and all static pods",
-            "move to other Nodes first, as PodDisruptionBudgets allow; those that are left after \
-             10m are deleted\n",
+            "move to other Nodes first, as PodDisruptionBudgets allow; the rollout waits for them\n",
         );
         let kubelet = json!({"config": {"maxPods": 200}});
         let runs = minimal::VERSION;
@@ -238,11 +237,15 @@ mod tests {
         let (old, new) = ("v1.36.8", minimal::VERSION);
         for (runs, rollout, says) in [
             (old, json!({"drain": "Never"}), "restart on that machine\n"),
-            (new, json!({"drain": "Always"}), "after 10m are deleted\n"),
+            (
+                new,
+                json!({"drain": "Always"}),
+                "the rollout waits for them\n",
+            ),
             (
                 old,
-                json!({"onDrainTimeout": "Wait"}),
-                "the rollout waits for them\n",
+                json!({"onDrainTimeout": "Delete"}),
+                "after 10m are deleted\n",
             ),
         ] {
             let kubelet = json!({"config": {"maxPods": 200}});

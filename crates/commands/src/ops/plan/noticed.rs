@@ -83,13 +83,13 @@ impl Restarts {
 
     /// What happens to the pods on the machine, unless they keep running. A drain ends with `then` after its `timeout`.
     fn disruption(&self, timeout: &str, then: OnDrainTimeout) -> Option<String> {
-        let is_drained = self.steps.contains(&PlanStep::Drain(Drain::Evict));
+        let is_drained = self.class == RolloutClass::Machine
+            || self.steps.contains(&PlanStep::Drain(Drain::Evict));
         Some(match (is_drained.then_some(then), self.class) {
             (Some(OnDrainTimeout::Wait), _) => format!("{PODS_MOVE}; the rollout waits for them"),
             (Some(OnDrainTimeout::Delete), _) => {
                 format!("{PODS_MOVE}; those that are left after {timeout} are deleted")
             }
-            (None, RolloutClass::Machine) => "stop on that machine".to_owned(),
             (None, RolloutClass::AllPods) => "restart on that machine".to_owned(),
             (None, _) => return None,
         })
@@ -331,7 +331,8 @@ mod tests {
         assert!(restart(&etcd).contains("its only member"));
         etcd.spec.size = 3;
         assert!(restart(&etcd).contains("etcd's leader moves"));
-        let pool: NodePool = minimal::node_pool(json!({"spec": {"drain": {"timeout": "30m"}}}));
+        let spec = json!({"drain": {"timeout": "30m"}, "rollout": {"onDrainTimeout": "Delete"}});
+        let pool: NodePool = minimal::node_pool(json!({"spec": spec}));
         let text = told(
             Served::NodePool(&pool.spec),
             RolloutClass::AllPods,

@@ -52,7 +52,8 @@ fn told(object: &NodePool, status: &NodePoolStatus) -> Status {
         progress: rollout.and_then(|rollout| counted(status, rollout)),
     };
     let seen = status.observed_generation;
-    told.of_this_spec(&object.metadata, seen, &status.conditions)
+    told.with_leaving(&status.out_of_service, status.turn.as_ref())
+        .of_this_spec(&object.metadata, seen, &status.conditions)
 }
 
 /// A pool's plan only has the workers that are left.
@@ -165,7 +166,7 @@ mod tests {
              w-1   is being changed: {steps}\n  w-10  has not joined yet\n  w-2   outdated: {steps}\n  \
              w-3   outdated, left out: nothing listens\n\
              for each machine, clients notice:\n  pods  move to other Nodes first, as PodDisruptionBudgets \
-             allow; those that are left after 10m are deleted\nw-1: default/db-0 may not be evicted\n"
+             allow; the rollout waits for them\nw-1: default/db-0 may not be evicted\n"
         );
         assert_eq!(text(&view), expected);
         assert_eq!(exit_code(&view), 1);
@@ -193,7 +194,7 @@ mod tests {
              w-1   up to date\n  w-10  has not joined yet\n  \
              w-2   outdated, next: drain, boot from new user data\n  w-3   up to date\n\
              for each machine, clients notice:\n  pods  move to other Nodes first, as PodDisruptionBudgets \
-             allow; those that are left after 10m are deleted\nmissing: w-10\n";
+             allow; the rollout waits for them\nmissing: w-10\n";
         assert_eq!((&*text(&imaged), exit_code(&imaged)), (expected, 1));
         let by_hand = view("OnBoot", "False", Value::Null);
         let text = text(&by_hand);

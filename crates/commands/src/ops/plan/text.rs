@@ -157,7 +157,8 @@ impl From<&ControlPlane> for View {
             };
             let (seen, conditions) = (status.observed_generation, &status.conditions);
             let told = machines.told(is_true(conditions, UP_TO_DATE));
-            told.of_this_spec(&object.metadata, seen, conditions)
+            told.with_leaving(&status.out_of_service, status.turn.as_ref())
+                .of_this_spec(&object.metadata, seen, conditions)
         });
         Self {
             title: Title::of(object),

@@ -7,6 +7,7 @@ use seedbed_core::crd::{ControlPlane, Machine};
 use seedbed_core::objects::names::ANNOTATION_ACCEPT_ENDPOINT;
 use seedbed_core::resolve::control_plane::endpoint::{Endpoints, for_nodes, for_people};
 
+use super::departures::Departures;
 use crate::ops::manifest::Manifest;
 
 /// By their names.
@@ -17,6 +18,7 @@ pub(crate) struct Machines {
     /// New ones that are not needed yet, and may be off.
     spares: BTreeSet<String>,
     pub removed: BTreeSet<String>,
+    pub departures: Departures,
     /// The control planes that keep none of their servers.
     pub replaced: Vec<String>,
     /// The endpoints that lose their virtual IP because of an annotation, which may be left from an earlier change.
@@ -55,6 +57,7 @@ impl Machines {
         let mut all = Self {
             added: &after - &before,
             removed: &before - &after,
+            departures: Departures::of(old, new),
             ..Self::default()
         };
         for [old, new] in pairs(old, new) {
@@ -106,19 +109,15 @@ pub(super) fn held(old: &Manifest, new: &Manifest) -> Option<String> {
 
 impl fmt::Display for Machines {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let lists = [
-            ('+', &self.added, "joins"),
-            ('+', &self.spares, "becomes a spare"),
-            ('-', &self.removed, "is drained and removed"),
-        ];
-        if lists.iter().any(|(_, names, _)| !names.is_empty()) {
+        if !self.added.is_empty() || !self.spares.is_empty() || !self.departures.is_empty() {
             writeln!(f, "Machines")?;
         }
-        for (sign, names, what) in lists {
+        for (names, what) in [(&self.added, "joins"), (&self.spares, "becomes a spare")] {
             names
                 .iter()
-                .try_for_each(|name| writeln!(f, "  {sign} {name} {what}"))?;
+                .try_for_each(|name| writeln!(f, "  + {name} {what}"))?;
         }
+        self.departures.fmt(f)?;
         for at in &self.released {
             writeln!(
                 f,

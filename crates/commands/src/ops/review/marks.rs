@@ -31,7 +31,8 @@ impl Mark {
     }
 }
 
-pub(super) fn of(title: &str, field: &Field, seen: &Seen) -> BTreeSet<Mark> {
+/// `has_shrunk`: the object uses fewer machines, which a new `replicas` may say as well as a lower one.
+pub(super) fn of(title: &str, field: &Field, seen: &Seen, has_shrunk: bool) -> BTreeSet<Mark> {
     let Field { path, old, new } = field;
     let loses_entry = elements(old).any(|entry| elements(new).all(|it| it != entry));
     let name = path.to_lowercase();
@@ -42,8 +43,16 @@ pub(super) fn of(title: &str, field: &Field, seen: &Seen) -> BTreeSet<Mark> {
     let is_lower = release(new)
         .zip(release(old))
         .is_some_and(|(new, old)| new < old);
+    let is_fewer = new
+        .as_i64()
+        .zip(old.as_i64())
+        .map_or(has_shrunk, |(new, old)| new < old);
+    let drops_machines = matches!(path.as_str(), "spec.replicas" | "spec.size") && is_fewer;
     [
-        (Mark::Removal, new.is_null() || loses_entry),
+        (
+            Mark::Removal,
+            new.is_null() || loses_entry || drops_machines,
+        ),
         (Mark::Downgrade, is_release && is_lower),
         (Mark::Endpoint, path.starts_with("spec.endpoint")),
         (Mark::Recipients, path == "spec.backup.recipients"),

@@ -173,10 +173,12 @@ fn spares_are_not_set_up_and_pools_outside_the_manifest_lose_nothing() {
         of(&[machines(&[1, 2, 3, 4])]),
         "Machines\n  + cp-4 becomes a spare\n"
     );
-    assert_eq!(
-        of(&[machines(&[2, 3, 4]), pool("w-2")]),
-        "Machines\n  + cp-4 joins\n  + w-2 joins\n  - cp-1 is drained and removed\n  - w-1 is drained and removed\n"
-    );
+    let replaced = of(&[machines(&[2, 3, 4]), pool("w-2")]);
+    let lines: Vec<&str> = replaced.lines().collect();
+    assert_eq!(lines[..3], ["Machines", "  + cp-4 joins", "  + w-2 joins"]);
+    assert!(lines[3].starts_with("  - cp-1 is drained"), "{replaced}");
+    assert!(lines[4].starts_with("  - w-1 is drained"), "{replaced}");
+    assert!(lines[6].contains("counts as gone"), "{replaced}");
     assert!(of(&[machines(&[4, 5, 6])]).contains("prod keeps none of its servers"));
 }
 
@@ -196,4 +198,29 @@ fn the_server_that_is_the_endpoint_only_leaves_if_nodes_do_not_need_it() {
             .contains("set spec.endpoint.host")
     );
     assert_eq!(held(json!({"host": "10.0.0.1", "nodeLocal": {}})), None);
+}
+
+#[test]
+fn a_lower_replicas_is_a_removal_and_says_what_happens_to_the_servers() {
+    let servers = |replicas: u8, agent: bool| {
+        let all =
+            (1..=5).map(|n| json!({"name": format!("cp-{n}"), "address": format!("10.0.0.{n}")}));
+        json!({"replicas": replicas, "machines": Value::from_iter(all), "agent": {"enabled": agent}})
+    };
+    let with_agents = text(servers(5, true), servers(3, true));
+    for expected in [
+        "~ spec.replicas: 5 -> 3\n    ! a removal",
+        "- each of 2 servers, which stay listed as spares, is drained, stopped and erased",
+        "no PodDisruptionBudget is overridden",
+    ] {
+        assert!(with_agents.contains(expected), "{with_agents}");
+    }
+    assert!(!with_agents.contains("counts as gone"), "{with_agents}");
+    let without_agents = text(servers(5, false), servers(3, false));
+    assert!(
+        without_agents.contains("runs until you turn it off"),
+        "{without_agents}"
+    );
+    let grown = text(servers(3, true), servers(5, true));
+    assert!(!grown.contains("removal"), "{grown}");
 }

@@ -1,5 +1,6 @@
 //! Each invariant by its number, and the planner over random facts.
 
+mod drain;
 mod order;
 
 use proptest::prelude::*;
@@ -58,6 +59,7 @@ fn facts(size: usize, members: Vec<Member>) -> Facts {
             size,
             machines: (1..=6).map(machine).collect(),
             remove_lost: true,
+            drains: None,
         },
         leader: members.first().map(|member| member.id),
         members: Some(members),

@@ -97,6 +97,7 @@ impl Scene {
                 size: 3,
                 machines: (1..=4).map(candidate).collect(),
                 remove_lost: true,
+                drains: None,
             },
             ledger: Recorded {
                 cluster_id: Some(ClusterId(0xc1)),

@@ -20,6 +20,7 @@ mod node_kubelet;
 mod patches;
 mod rollout;
 mod text;
+mod wait_for;
 mod windows;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -29,6 +29,7 @@ pub fn rollout(checker: &mut Checker, given: Option<&crd::Rollout>, has_agent: b
     }
     let after = given.reboot.as_ref().and_then(|it| it.after.as_ref());
     time(checker, "spec.rollout.reboot.after", after);
+    super::wait_for::check(checker, given.wait_for.as_deref().unwrap_or_default());
     Rollout {
         strategy,
         approval,

@@ -45,6 +45,7 @@ pub fn rollout(checker: &mut Checker, spec: &NodePoolSpec) -> (Rollout, usize) {
         windows: given.windows,
         drain: given.drain,
         on_drain_timeout: given.on_drain_timeout,
+        wait_for: given.wait_for,
         drift_policy: given.drift_policy,
         reboot: given.reboot,
         follows: None,

@@ -77,8 +77,8 @@ fn listed(
     inherited: Inherited,
     cluster: Option<&ControlPlane>,
 ) -> Option<Workers> {
-    if !(1..=512).contains(&machines.len()) {
-        let message = format!("has {} machines; list 1 to 512", machines.len());
+    if machines.len() > 512 {
+        let message = format!("has {} machines; list at most 512", machines.len());
         checker.invalid("spec.machines", message);
     }
     let mut seen = BTreeSet::new();

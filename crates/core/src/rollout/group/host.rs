@@ -3,9 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{GroupMachine, MachineGroup, Role};
-use crate::crd::{
-    FileReader, MachineConfig, MachineFileSpec, RolloutDrain, RolloutReboot, RolloutStrategy,
-};
+use crate::crd::{FileReader, MachineConfig, MachineFileSpec, RolloutReboot, RolloutStrategy};
 use crate::domain::{Component, ControlPlane, HostPort, is_below};
 use crate::machine::host::{HostWork, REBOOT_STEP, WRITE_HOST_FILES};
 use crate::machine::{
@@ -200,8 +198,8 @@ impl<'a> MachineGroup<'a> {
     pub(super) fn drain(&self, machine: &GroupMachine<'_>, visit: &Visit<'_>) -> Option<Drain> {
         let (wanted, repels_pods) = (self.rollout.drain, machine.repels_pods);
         machine.node?;
-        if visit.work.reboots && wanted != Some(RolloutDrain::Never) {
-            return Some(Drain::before_image(wanted, repels_pods));
+        if visit.work.reboots {
+            return Drain::before_reboot(wanted, repels_pods);
         }
         Drain::before(visit.kubelet.as_ref()?, wanted, repels_pods)
     }

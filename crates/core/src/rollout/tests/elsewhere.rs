@@ -71,9 +71,8 @@ fn machines_without_members_leave_and_come_back_one_after_another() {
 #[test]
 fn a_machine_stays_while_another_api_server_does_not_answer() {
     let mut facts = recorded(&asked(&elsewhere(3)));
-    let since = facts.recorded.since.clone().unwrap().parse().unwrap();
     let machine = "cp-1".to_owned();
-    assert_eq!(next(&facts).act, Some(Act::TakeOut { machine, since }));
+    assert_eq!(next(&facts).act, Some(Act::TakeOut { machine }));
     facts.machines[2].is_ready = false;
     let Decision { record, act } = next(&facts);
     assert_eq!(act, None);

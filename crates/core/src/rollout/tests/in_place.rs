@@ -220,14 +220,14 @@ fn who_is_asked_is_told_which_certificates_expire_meanwhile() {
 #[test]
 fn images_are_on_all_machines_before_the_first_one_restarts() {
     let mut facts = recorded(&in_place());
-    facts.images = Some("cp-2: the image cannot be pulled".to_owned());
+    facts.unprepared = Some("cp-2: the image cannot be pulled".to_owned());
     for _ in 0..2 {
         let said = record(&facts);
         assert_eq!(said.step, Some(RolloutStep::Pull));
-        assert_eq!(said.message, facts.images);
+        assert_eq!(said.message, facts.unprepared);
         facts.recorded = said;
     }
-    facts.images = None;
+    facts.unprepared = None;
     assert_eq!(record(&facts).step, Some(RolloutStep::Restart));
 }
 

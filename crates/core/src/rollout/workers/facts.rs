@@ -36,6 +36,8 @@ pub struct Facts {
     pub most: usize,
     /// Set while no maintenance window is open. `None`: one is open, or none is configured.
     pub closed: Option<Closed>,
+    /// Why no other Node may lose its pods now. `None`: it is the pool's turn.
+    pub awaited_turn: Option<String>,
     /// `spec.rollout.drain`.
     pub drain: Option<RolloutDrain>,
     /// What the status has recorded.
@@ -123,12 +125,24 @@ impl Facts {
         }
     }
 
+    /// Whether a Node that is Ready loses its pods if this worker begins in place.
+    pub(super) fn loses_pods(&self, worker: &Worker) -> bool {
+        let Some(change) = worker.change.as_ref().filter(|_| !self.reimages()) else {
+            return false;
+        };
+        let ends_pods = reboots(worker) || change.is_minor() || self.drains(worker, change);
+        ends_pods && worker.node.is_some_and(|node| node.is_ready)
+    }
+
     /// Whether a worker is drained before this change. Its taints do not matter, because all kinds of pods run there.
     pub(super) fn drains(&self, worker: &Worker, change: &KubeletChange) -> bool {
-        let reboots = PlanStep::read(&worker.own_steps()).any(|step| step == PlanStep::Reboot);
-        (reboots && self.drain != Some(RolloutDrain::Never))
+        (reboots(worker) && self.drain != Some(RolloutDrain::Never))
             || Drain::before(change, self.drain, false).is_some()
     }
+}
+
+fn reboots(worker: &Worker) -> bool {
+    PlanStep::read(&worker.own_steps()).any(|step| step == PlanStep::Reboot)
 }
 
 /// Identifies what a worker has to get.

@@ -74,6 +74,7 @@ impl World {
                 source: "1".to_owned(),
                 most,
                 closed: None,
+                awaited_turn: None,
                 drain: None,
                 recorded: WorkerRolloutStatus::default(),
                 version: "v1.37.1".to_owned(),

@@ -191,5 +191,6 @@ fn goal(state: &State) -> Goal {
             })
             .collect(),
         remove_lost: true,
+        drains: None,
     }
 }

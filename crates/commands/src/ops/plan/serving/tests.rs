@@ -92,7 +92,7 @@ fn what_needs_no_restart_what_needs_a_boot_and_who_is_asked_is_told() {
         ),
         (
             json!({"machineConfig": files, "rollout": {"strategy": "Reprovision"}}),
-            " stop on that machine\n",
+            " move to other Nodes first, ",
             1,
         ),
         (

@@ -1,8 +1,9 @@
 # Removes Kubernetes from a machine, and keeps its programs and images. It deletes nothing while any file system is mounted
-# where it would delete. Arguments: the folder of certificates, etcd's data directory, the file with the first boot's progress.
+# where it would delete. Arguments: the folder of certificates, etcd's data directory, the file with the first boot's progress,
+# and optionally a folder to keep.
 # shellcheck shell=sh
 set -eu
-certificates=$1 data=$2 progress=$3
+certificates=$1 data=$2 progress=$3 kept=${4:-nothing}
 
 fail() {
     echo "$*" >&2
@@ -12,9 +13,14 @@ fail() {
 # The mount points below a folder, deepest first, as the kernel escapes them. Bind mounts are of the same file system, so
 # that no option of rm would stop at them.
 mounts() {
-    below=$(readlink -f "$1" | sed 's/\\/\\134/g; s/ /\\040/g')/ awk 'index($2, ENVIRON["below"]) == 1 { print $2 }' /proc/self/mounts | sort -r
+    below=$(readlink -f "$1" | sed 's/\\/\\134/g; s/ /\\040/g')/ awk 'index($2, ENVIRON["below"]) == 1 { print $2 }' /proc/self/mounts |
+        grep -vxF "$kept" | sort -r
 }
 plain() { printf %b "$(printf %s "$1" | sed 's/\\/\\0/g')"; }
+
+# An agent may be erasing the machine, too.
+exec 9>/run/seedbed-erase.lock
+flock 9
 
 systemctl kill seedbed-deliver 2>/dev/null || true
 for unit in seedbed-deliver seedbed-kubelet.path seedbed-kubelet seedbed-etcd.path kubelet; do
@@ -50,9 +56,12 @@ for folder in "" /etcd /controller-manager /scheduler; do
     for end in crt key pem pub; do rm -f "$certificates$folder"/*.$end; done
 done
 # The folders stay: each may be a mount point.
-for folder; do [ ! -d "$folder" ] || find "$folder/" -xdev -mindepth 1 -delete; done
+for folder; do
+    [ ! -d "$folder" ] || find "$folder/" -xdev -mindepth 1 ! -path "$kept" ! -path "$kept/*" \( ! -type d -o -empty \) -delete
+done
 rmdir "$data"/member "$data"/member.* 2>/dev/null || true
-rm -f /etc/systemd/system/kubelet.service.d/*seedbed*.conf /etc/cni/net.d/10-seedbed.conflist /run/cluster-api/bootstrap-success.complete
+rm -f /etc/systemd/system/kubelet.service.d/*seedbed*.conf /run/systemd/system/kubelet.service.d/*seedbed*.conf
+rm -f /etc/cni/net.d/10-seedbed.conflist /run/cluster-api/bootstrap-success.complete
 # The first file there decides the network of the next cluster's pods.
 for file in /etc/cni/net.d/*; do
     [ ! -e "$file" ] || { mkdir -p /var/lib/seedbed-replaced/etc/cni/net.d && mv -f "$file" /var/lib/seedbed-replaced/etc/cni/net.d; }
