@@ -894,7 +894,7 @@ spec:
             - controlPlaneRef
             type: object
             x-kubernetes-validations:
-            - message: machines (a listed pool) or maxNodes (an open pool) must be given, and not both; keep one
+            - message: machines (a listed pool) or maxNodes (an open pool) must be given, and not both; keep one. An empty list is written []
               rule: has(self.machines) != has(self.maxNodes)
             - fieldPath: .replicas
               message: replicas must not exceed the number of machines, and an open pool has none; add machines, lower or remove replicas

@@ -381,7 +381,7 @@ pub fn name_fits_labels() -> Rule {
 pub fn one_kind_of_pool() -> Rule {
     rule(
         "has(self.machines) != has(self.maxNodes)",
-        "machines (a listed pool) or maxNodes (an open pool) must be given, and not both; keep one",
+        "machines (a listed pool) or maxNodes (an open pool) must be given, and not both; keep one. An empty list is written []",
     )
 }
 

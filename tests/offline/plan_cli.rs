@@ -260,7 +260,7 @@ fn a_dropped_network_plugin_is_a_difference_and_a_removal() {
 }
 
 #[test]
-fn a_lower_replicas_is_a_removal_that_drains_first() {
+fn every_way_to_have_fewer_machines_is_a_removal_that_drains_first() {
     let machines =
         (1..=5).map(|n| json!({"name": format!("cp-{n}"), "address": format!("10.0.0.1{n}")}));
     let five = changed(
@@ -268,16 +268,27 @@ fn a_lower_replicas_is_a_removal_that_drains_first() {
         json!({"replicas": 5, "machines": Value::from_iter(machines)}),
     );
     let three = changed(five.clone(), json!({"replicas": 3}));
-    let mut no_worker = five.clone();
-    no_worker[1]["spec"]["replicas"] = json!(0);
-    for (new, which) in [
-        (&three, "each of 2 servers, which stay listed as spares,"),
-        (&no_worker, "w-1"),
+    let with_pool = |spec: Value| {
+        let mut objects = five.clone();
+        json_patch::merge(&mut objects[1]["spec"], &spec);
+        objects
+    };
+    for (new, subject) in [
+        (three.clone(), "2 servers become spares, and are"),
+        (with_pool(json!({"replicas": 0})), "w-1 is"),
+        (with_pool(json!({"machines": []})), "w-1 is"),
     ] {
-        let (code, text) = run("plan", &five, new, &["--fail-on", "Removal"]);
-        let is_told = text.contains(&format!("- {which} is drained, stopped and erased"));
-        assert!(code == 1 && is_told, "{text}");
+        let (code, text) = run("plan", &five, &new, &["--fail-on", "Removal"]);
+        let is_told = text.contains(&format!("- {subject} drained, stopped and erased"));
+        assert!(code == 1 && is_told && !text.contains("(order)"), "{text}");
     }
     let (code, text) = run("plan", &three, &five, &["--fail-on", "Removal"]);
     assert_eq!(code, 0, "{text}");
+
+    let open = with_pool(
+        json!({"machines": null, "maxNodes": 9, "rollout": {"onDrainTimeout": "Delete"}}),
+    );
+    let (_, text) = run("plan", &open, &open[..1], &[]);
+    let is_told = text.contains("- the workers of NodePool prod-workers are drained, but not");
+    assert!(is_told && text.contains("timeout are deleted"), "{text}");
 }

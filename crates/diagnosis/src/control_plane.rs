@@ -221,8 +221,8 @@ fn in_words(view: &View, phase: Phase) -> Option<(&str, &str)> {
             "kubeadm's objects, kube-proxy and CoreDNS are applied",
         ),
         Phase::Draining => (
-            "removing Nodes of deleted NodePools",
-            "their pods are evicted, then the Nodes are deleted",
+            "taking machines out of service",
+            "their pods move, then their Nodes are deleted",
         ),
         _ => return None,
     })

@@ -127,7 +127,7 @@ pub enum Phase {
     Completing,
     /// etcd members are being added or removed, or a change is on its way to the machines.
     Changing,
-    /// Nodes of deleted NodePools are drained and deleted.
+    /// Machines are drained, and their Nodes deleted.
     Draining,
     /// Anything else; most often something that used to answer is silent or unhealthy.
     Degraded,

@@ -82,10 +82,6 @@ pub fn status(
         observed_generation: generation,
         conditions: conditions.merged(&stored.conditions, generation, now),
         cluster_id: plan.cluster_id.map(|id| id.to_string()),
-        lost_revision: match membership {
-            Some(membership) => membership.lost_revision,
-            None => stored.lost_revision,
-        },
         replicas: (plan.voters > 0 || plan.ledger.founding.is_some())
             .then(|| count(voters(observed, plan))),
         ready_replicas: Some(count(plan.healthy)),
@@ -108,17 +104,14 @@ pub fn status(
             .and(seedbed_clients::runtime::lease::OWN.get())
             .cloned(),
         ledger: Some(plan.ledger.clone()),
-        pending_operation: match membership {
-            Some(membership) => membership.pending.clone(),
-            None => stored.pending_operation.clone(),
-        },
-        awaited_drain: match membership {
-            Some(membership) => awaited_drain(&membership.facts),
-            None => stored.awaited_drain.clone(),
-        },
         decisions: with_new_decisions(&stored.decisions, new_decisions),
         ..stored.clone()
     };
+    if let Some(membership) = membership {
+        status.lost_revision = membership.lost_revision;
+        status.pending_operation.clone_from(&membership.pending);
+        status.awaited_drain = awaited_drain(&membership.facts);
+    }
     // A revision that has grown is no reason to write. One that has gone back, and was accepted, is.
     if status != stored || revision < stored.revision {
         status.revision = revision.or(stored.revision);

@@ -7,7 +7,6 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{DynamicObject, Patch, PatchParams};
 use kube::{Api, Client, Resource};
-use seedbed_core::crd::OutOfService;
 use seedbed_core::objects::{names, release};
 use seedbed_operator::planners::machines_in;
 use serde::de::DeserializeOwned;
@@ -40,26 +39,18 @@ pub(crate) async fn reset(
     request: Reset<'_>,
     open_ssh: impl FnOnce() -> io::Result<Ssh>,
 ) -> Result<()> {
+    let former = former_host(&request)?;
     let Reset {
         inventory,
         machine,
-        destination,
         seed,
         returns,
         has_agreed,
+        ..
     } = request;
-    let former = inventory.former(machine);
-    let former = former.map(|row| former_host(inventory, row, destination, returns));
-    let former = former.transpose()?;
     let host = former
         .as_ref()
         .map_or_else(|| inventory.host(machine), Ok)?;
-    if former.is_none() && destination.is_some() {
-        return Err(format!(
-            "{machine} is listed, so its ssh.destination counts; remove --destination"
-        )
-        .into());
-    }
     let (name, destination) = (&host.name, &host.destination);
     let gives_up = returns && inventory.lacks_spare;
     if gives_up && inventory.hosts.len() == 1 {
@@ -121,38 +112,46 @@ pub(crate) async fn reset(
     Ok(())
 }
 
-/// A machine that has left the list. It is known by its hostname, because another one may have its address by now.
-fn former_host(
-    inventory: &Inventory,
-    row: &OutOfService,
-    destination: Option<&str>,
-    returns: bool,
-) -> Result<Host, String> {
-    let name = &row.name;
-    if returns {
+/// The machine, if it has left the list. It is known by its hostname, because another one may have its address by now.
+fn former_host(request: &Reset<'_>) -> Result<Option<Host>> {
+    let inventory = request.inventory;
+    let name = request.machine;
+    let Some(row) = inventory.former(name) else {
+        if request.destination.is_some() {
+            inventory.host(name)?;
+            return Err(format!(
+                "{name} is listed, so its ssh.destination counts; remove --destination"
+            )
+            .into());
+        }
+        return Ok(None);
+    };
+    if request.returns {
         return Err(format!(
             "{name} is not listed; leave out --return, and add it to spec.machines afterwards"
-        ));
+        )
+        .into());
     }
     if !row.stage.is_over() {
         let object = &inventory.arguments;
         return Err(format!(
             "{name} still has its Node; seedbed explain {object} says what its removal waits for"
-        ));
+        )
+        .into());
     }
     // Its entry is gone, so the login is that of the machines that are left.
     let login = inventory
         .hosts
         .iter()
         .find_map(|host| host.destination.split_once('@'));
-    let address = row.address.as_ref().unwrap_or(name);
+    let address = row.address.as_ref().unwrap_or(&row.name);
     let recorded = login.map_or_else(|| address.clone(), |(user, _)| format!("{user}@{address}"));
-    Ok(Host {
-        name: name.clone(),
-        destination: destination.map_or(recorded, str::to_owned),
+    Ok(Some(Host {
+        name: name.to_owned(),
+        destination: request.destination.map_or(recorded, str::to_owned),
         address: None,
         hostname: None,
-    })
+    }))
 }
 
 /// Requests the release of a machine, and waits for it. With `gives_up`, its member goes although no other takes its place.

@@ -76,6 +76,8 @@ fn other_path_languages_are_refused() {
         "a[0].b",
         "a[?(@.type==\"Ready\")]",
         "a[b=c]d",
+        "a[b==c].d",
+        "a[b=\"c\"].d",
         "a b",
     ] {
         assert_eq!(FieldPath::parse(text), Err(InvalidPath), "{text}");

@@ -46,6 +46,10 @@ impl<'a> FieldPath<'a> {
             if let Some(selector) = rest.strip_prefix('[') {
                 let (selector, after) = selector.split_once(']').ok_or(InvalidPath)?;
                 let (key, value) = selector.split_once('=').ok_or(InvalidPath)?;
+                // As in JSONPath, and no item would have such a value.
+                if value.contains(['=', '"', '\'']) {
+                    return Err(InvalidPath);
+                }
                 segments.push(Segment::Item {
                     key: name(key)?,
                     value,

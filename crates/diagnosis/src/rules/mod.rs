@@ -216,11 +216,7 @@ fn findings(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Vec<Finding> {
     ]) && true_reason(view.conditions(), STALLED)
         == Some(Reason::RolloutHeld);
     if !facts.probes.operator.is_stopped() {
-        let leaving = Owner::of_control_plane(&view.control_plane).finding(&facts.shell, view.now);
-        let is_explained =
-            is_held_by_machine || explains_stall(leaving.as_ref(), view.conditions());
-        found.extend(cluster::of_phase(facts).filter(|_| !is_explained));
-        found.extend(leaving);
+        found.extend(of_phase_and_leaving(facts, is_held_by_machine));
         found.extend(changes::of_control_plane(
             facts,
             machines,
@@ -249,6 +245,15 @@ fn findings(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Vec<Finding> {
         view.now,
     ));
     found
+}
+
+/// What the phase and the machines that leave have to say. A stall is left out if a machine or a drain explains it.
+fn of_phase_and_leaving(facts: &Facts<'_>, is_held_by_machine: bool) -> Vec<Finding> {
+    let view = facts.view;
+    let leaving = Owner::of_control_plane(&view.control_plane).finding(&facts.shell, view.now);
+    let is_explained = is_held_by_machine || explains_stall(leaving.as_ref(), view.conditions());
+    let of_phase = cluster::of_phase(facts).filter(|_| !is_explained);
+    of_phase.into_iter().chain(leaving).collect()
 }
 
 /// The first component that lacks pods. They are listed with causes before their effects.

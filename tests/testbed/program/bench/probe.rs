@@ -51,7 +51,7 @@ async fn one(client: &Client, name: &str, number: usize) -> Result<Duration> {
     api.patch(&name, &PatchParams::apply("bench"), &Patch::Apply(&object))
         .await?;
     let published = await_condition(api.clone(), &name, is_published);
-    let published = tokio::time::timeout(LIMIT, published).await;
+    let published = Box::pin(tokio::time::timeout(LIMIT, published)).await;
     published.with_context(|| format!("{name} is not published after {LIMIT:?}"))??;
     let took = began.elapsed();
     api.delete(&name, &DeleteParams::background()).await?;

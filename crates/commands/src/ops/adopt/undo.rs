@@ -52,7 +52,7 @@ pub(crate) async fn undo(args: &Request<'_>, manifest: &Manifest, ssh: &Ssh) -> 
         true => seed.get::<ControlPlane>(&name).await?,
         false => None,
     };
-    let objects = stored(&seed, &name, object, &survey, &workload).await?;
+    let objects = Box::pin(stored(&seed, &name, object, &survey, &workload)).await?;
     let installed = Api::<Deployment>::namespaced(workload.client.clone(), NAMESPACE)
         .get_opt(RELEASE)
         .await?;

@@ -116,7 +116,22 @@ pub(super) fn control_plane(
         before = after;
     }
     let title = Title::of(object);
-    Ok(view(title, Served::ControlPlane(&object.spec), &stages))
+    let mut view = view(title, Served::ControlPlane(&object.spec), &stages);
+    let states = view
+        .status
+        .iter_mut()
+        .flat_map(|status| &mut status.machines);
+    for (name, state) in states {
+        if !object
+            .spec
+            .machines
+            .iter()
+            .any(|listed| listed.name == *name)
+        {
+            *state = Some("is no longer listed".to_owned());
+        }
+    }
+    Ok(view)
 }
 
 /// The manifest with only what the machines of a control plane depend on, as if they got this `release` now.

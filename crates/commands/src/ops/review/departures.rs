@@ -87,19 +87,20 @@ impl Departures {
             } else {
                 surplus -= 1;
                 self.declares_gone = true;
-                self.drain(name, spec.has_agent(), spec.on_drain_timeout());
+                self.drain(
+                    &format!("{name} is"),
+                    spec.has_agent(),
+                    spec.on_drain_timeout(),
+                );
             }
         }
-        if surplus > 0 {
-            // etcd's leader and the failure domains decide which ones.
-            let which = format!("each of {surplus} servers, which stay listed as spares,");
-            let which = if surplus == 1 {
-                "one server, which stays listed as a spare,"
-            } else {
-                &which
-            };
-            self.drain(which, spec.has_agent(), spec.on_drain_timeout());
-        }
+        // etcd's leader and the failure domains decide which ones.
+        let subject = match surplus {
+            ..=0 => return,
+            1 => "one server becomes a spare, and is".to_owned(),
+            _ => format!("{surplus} servers become spares, and are"),
+        };
+        self.drain(&subject, spec.has_agent(), spec.on_drain_timeout());
     }
 
     fn add_workers(&mut self, old: &NodePool, new: Option<&NodePool>) {
@@ -111,25 +112,37 @@ impl Departures {
             let stays_listed = new.is_some_and(|pool| is_listed(pool, name));
             if before.contains(&name) && !after.contains(&name) {
                 self.declares_gone |= !stays_listed;
-                self.drain(name, spec.has_agent(), spec.on_drain_timeout());
+                self.drain(
+                    &format!("{name} is"),
+                    spec.has_agent(),
+                    spec.on_drain_timeout(),
+                );
             } else if !stays_listed {
                 self.lines.push(format!("{name} is no longer a spare"));
             }
+        }
+        if new.is_none() && old.spec.machines.is_none() {
+            let subject = format!("the workers of {} are", title(old));
+            self.drain(&subject, spec.has_agent(), spec.on_drain_timeout());
         }
         if after.len() < before.len() {
             self.shrunk.insert(title(old));
         }
     }
 
-    fn drain(&mut self, which: &str, has_agent: bool, then: OnDrainTimeout) {
-        let afterwards = if has_agent {
-            "is drained, stopped and erased"
+    /// `subject` ends with its verb.
+    fn drain(&mut self, subject: &str, has_agent: bool, then: OnDrainTimeout) {
+        let mut line = if has_agent {
+            format!("{subject} drained, stopped and erased")
         } else {
-            "is drained and loses its Node; without an agent, it runs until you turn it off"
+            format!("{subject} drained, but not stopped or erased, which takes an agent")
         };
-        self.lines.push(format!("{which} {afterwards}"));
+        if then == OnDrainTimeout::Delete {
+            line += "\n    ! Pods that a PodDisruptionBudget holds there past the drain's timeout are deleted";
+            self.overrides_budgets = true;
+        }
+        self.lines.push(line);
         self.has_drain = true;
-        self.overrides_budgets |= then == OnDrainTimeout::Delete;
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -142,12 +155,7 @@ impl fmt::Display for Departures {
         for line in &self.lines {
             writeln!(f, "  - {line}")?;
         }
-        if self.overrides_budgets {
-            writeln!(
-                f,
-                "    ! Pods that a PodDisruptionBudget holds past the drain's timeout are deleted"
-            )?;
-        } else if self.has_drain {
+        if !self.overrides_budgets && self.has_drain {
             writeln!(
                 f,
                 "    Pods move first, and no PodDisruptionBudget is overridden"

@@ -95,7 +95,12 @@ pub(super) fn changed(old: &Value, new: &Value) -> Vec<Field> {
 }
 
 fn compare(path: String, old: &Value, new: &Value, fields: &mut Vec<Field>) {
-    let are_maps = [old, new].iter().all(|it| it.is_object() || it.is_null());
+    // A list of objects is a map here, unless it is empty.
+    let has_no_entries =
+        |side: &Value| side.is_null() || side.as_array().is_some_and(Vec::is_empty);
+    let are_maps = [old, new]
+        .iter()
+        .all(|side| side.is_object() || has_no_entries(side));
     let sides = [old, new].into_iter().filter_map(Value::as_object);
     let keys = BTreeSet::from_iter(sides.flat_map(Map::keys).filter(|_| are_maps));
     for key in &keys {

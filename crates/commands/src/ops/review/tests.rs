@@ -210,7 +210,7 @@ fn a_lower_replicas_is_a_removal_and_says_what_happens_to_the_servers() {
     let with_agents = text(servers(5, true), servers(3, true));
     for expected in [
         "~ spec.replicas: 5 -> 3\n    ! a removal",
-        "- each of 2 servers, which stay listed as spares, is drained, stopped and erased",
+        "- 2 servers become spares, and are drained, stopped and erased",
         "no PodDisruptionBudget is overridden",
     ] {
         assert!(with_agents.contains(expected), "{with_agents}");
@@ -218,7 +218,7 @@ fn a_lower_replicas_is_a_removal_and_says_what_happens_to_the_servers() {
     assert!(!with_agents.contains("counts as gone"), "{with_agents}");
     let without_agents = text(servers(5, false), servers(3, false));
     assert!(
-        without_agents.contains("runs until you turn it off"),
+        without_agents.contains("not stopped or erased"),
         "{without_agents}"
     );
     let grown = text(servers(3, true), servers(5, true));

@@ -10,7 +10,11 @@ pub(super) fn check(checker: &mut Checker, entries: &[WaitFor]) {
     for (index, entry) in entries.iter().enumerate() {
         let path = format!("spec.rollout.waitFor[{index}]");
         let is_name = |text: &str| dns_subdomain(text).is_ok();
-        if !entry.api_version.splitn(2, '/').all(is_name) {
+        let has_version = match entry.api_version.split_once('/') {
+            Some((group, version)) => is_name(group) && is_name(version),
+            None => entry.api_version == "v1",
+        };
+        if !has_version {
             let message = format!(
                 "{} is not a group and a version; write it like longhorn.io/v1beta2",
                 show(&entry.api_version)
