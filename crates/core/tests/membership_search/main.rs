@@ -14,6 +14,7 @@
 // The files in tests/support are shared with targets that know these modules as `seedbed`.
 extern crate seedbed_core as seedbed;
 
+mod departure;
 #[path = "../../../../tests/support/etcd_rules.rs"]
 #[allow(
     dead_code,
