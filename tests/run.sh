@@ -189,7 +189,7 @@ run_part() { # suite, part
     # The other suites need the Kubernetes releases that the testbed builds. `make soak` tries the newest one in more suites.
     export SEEDBED_READY_MADE=helm
     case $suite in
-        default | incidents | life | rotation | gitops | vm | soak-systems) SEEDBED_READY_MADE+=" kubernetes" ;;
+        default | incidents | life | rotation | gitops | leaving | vm | soak-systems) SEEDBED_READY_MADE+=" kubernetes" ;;
         addons | subnets | adopted | awkward | seeded | layouts | faults | mistakes) [ "${SEEDBED_SOAK:-}" = 1 ] || SEEDBED_READY_MADE+=" kubernetes" ;;
     esac
     local exact=(--exact "${tests[@]}") kind=$part

@@ -53,6 +53,7 @@ mod journal;
 mod kills;
 mod kubelet;
 mod layouts;
+mod leaving;
 mod life;
 mod main_job;
 mod membership;

@@ -253,7 +253,7 @@ impl Site<'_> {
     fn report(&self) -> String {
         let look = format!(
             "seedbed status; kubectl -n clusters get {CONTROL_PLANE} --request-timeout=5s -o jsonpath={{.status}}; \
-             kubectl get pods -A -o wide --request-timeout=5s"
+             kubectl get pods -A -o wide --request-timeout=5s; kubectl -n seedbed-system logs deployment/seedbed --tail=150 --request-timeout=5s"
         );
         let mut text = self.attempt(&look).unwrap_or_default().1;
         for server in &self.servers.servers {

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use testbed::application::{self, Since};
+use testbed::application::{self, Journal, Since};
 use testbed::wait::block_until;
 
 use crate::site::{Site, commands_of_the_readme};
@@ -44,7 +44,7 @@ pub fn start_application(site: &Site) -> Result<()> {
     })
 }
 
-/// Waits until all of its pods are ready, and all calls succeed for some seconds.
+/// Waits until its Deployments are ready, and all calls succeed for some seconds. Its StatefulSet must never have had two writers.
 pub fn application_works(site: &Site) -> Result<()> {
     block_until("the application", MACHINES_LIMIT, || {
         let ready = site.run("kubectl get deployments web client --request-timeout=5s -o jsonpath={.items[*].status.readyReplicas}")?;
@@ -52,7 +52,8 @@ pub fn application_works(site: &Site) -> Result<()> {
         let since = Since::now();
         std::thread::sleep(Duration::from_secs(5));
         since.calls(&site.servers.servers)?.check_none_failed()
-    })
+    })?;
+    Journal::read(site.state).check_one_writer()
 }
 
 /// Checks that every call of the application succeeds meanwhile.

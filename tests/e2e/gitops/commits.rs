@@ -180,8 +180,7 @@ pub fn dead_server(repository: &Repository<'_>) -> Result<()> {
             removed.elapsed()
         ),
     );
-    // The dead server is a spare now, and the seed says so.
-    repository.finds(CONTROL_PLANE, "SpareUnfit", "cp-1")?;
+    repository.finds(CONTROL_PLANE, "MachineDown", "declare it gone")?;
     let machines = [2, 3, 4].map(
         |number| json!({"name": format!("cp-{number}"), "address": format!("10.0.0.1{number}")}),
     );

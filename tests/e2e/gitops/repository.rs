@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
+use testbed::application::Journal;
 use testbed::checkout;
 use testbed::flux::{self, Flux};
 use testbed::stage::condition_of;
@@ -165,7 +166,7 @@ impl<'a> Repository<'a> {
             restarts.split(' ').all(|count| count == "0"),
             "the delivery has crashed"
         );
-        Ok(())
+        Journal::read(self.site.state).check_one_writer()
     }
 
     fn log_of_the_delivery(&self) -> String {

@@ -45,6 +45,7 @@ pub fn node_pools(cluster: &Cluster) -> Result<()> {
             "labels": {"tier": "web"},
             "serverTLSBootstrap": true,
             "drain": {"timeout": "20s"},
+            "rollout": {"onDrainTimeout": "Delete"},
         }),
     )?;
     let open = json!({"maxNodes": 2, "token": {"ttl": "2m"}, "drain": {"timeout": "20s"}});

@@ -1,4 +1,5 @@
-//! An application as users have them: two replicas with a budget behind a Service, and clients that call it by name all the time.
+//! An application as users have them: two replicas with a budget behind a Service, clients that call it by name all the time, and a
+//! StatefulSet whose pod appends to a shared file.
 
 use std::fs;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -6,11 +7,14 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
+use super::StateDir;
 use super::images::content::TOOLS_IMAGE;
-use super::machine::Machine;
+use super::machine::{Machine, SHARED, shared_folder};
 
 /// On the machine of a client: the second at which each call has ended, curl's exit code, and how long the lookup took.
 pub const LOG: &str = "/var/log/calls/log";
+/// In the shared folder: a line for each write of the StatefulSet, with the ID of its process and its machine.
+const JOURNAL: &str = "journal";
 /// Those of curl for a name that has no address, and for a timeout.
 const UNRESOLVED: &str = "6";
 const TIMED_OUT: &str = "28";
@@ -51,7 +55,63 @@ pub fn objects() -> Value {
             "spec": {"minAvailable": 1, "selector": {"matchLabels": selector}}},
         deployment("web", "httpd -f -h /etc & wait", server),
         deployment("client", &calls, json!({})),
+        writer(),
     ]})
+}
+
+fn writer() -> Value {
+    let labels = json!({"app": "writer"});
+    let script = format!(
+        "trap exit TERM; read id </proc/sys/kernel/random/uuid; while :; do echo $id $NODE >>{SHARED}/{JOURNAL}; sleep 0.5; done"
+    );
+    json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "writer"}, "spec": {
+        "replicas": 1, "selector": {"matchLabels": labels},
+        "template": {"metadata": {"labels": labels}, "spec": {
+            "containers": [{
+                "name": "writer", "image": TOOLS_IMAGE, "command": ["sh", "-c", script],
+                "env": [{"name": "NODE", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}}],
+                "volumeMounts": [{"name": "shared", "mountPath": SHARED}],
+            }],
+            "volumes": [{"name": "shared", "hostPath": {"path": SHARED, "type": "DirectoryOrCreate"}}],
+            "tolerations": [{"key": "node-role.kubernetes.io/control-plane", "operator": "Exists"}],
+        }},
+    }})
+}
+
+/// What the StatefulSet has written.
+pub struct Journal(String);
+
+impl Journal {
+    pub fn read(state: &StateDir) -> Self {
+        Self(fs::read_to_string(shared_folder(state).join(JOURNAL)).unwrap_or_default())
+    }
+
+    /// The lines that are complete.
+    fn writes(&self) -> impl Iterator<Item = &str> {
+        self.0
+            .split_inclusive('\n')
+            .filter_map(|line| line.strip_suffix('\n'))
+    }
+
+    /// The Node of the last write.
+    pub fn last_writer(&self) -> Option<&str> {
+        Some(self.writes().last()?.split_once(' ')?.1)
+    }
+
+    /// Fails if a process has written after its successor had begun.
+    pub fn check_one_writer(&self) -> Result<()> {
+        let mut writers: Vec<&str> = self.writes().collect();
+        writers.dedup();
+        for (place, writer) in writers.iter().enumerate() {
+            let earlier = &writers[..place];
+            ensure!(
+                !earlier.contains(writer),
+                "two writers at once: {writer}, and {:?}",
+                earlier.last()
+            );
+        }
+        Ok(())
+    }
 }
 
 /// A point in time, after which calls count.
@@ -124,5 +184,17 @@ impl Calls {
     pub fn check_none_failed(&self) -> Result<()> {
         ensure!(self.count > 10 && self.failed.is_empty(), "{self:?}");
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_writer_may_follow_another_but_not_overlap_with_it() {
+        let check = |text: &str| Journal(text.to_owned()).check_one_writer();
+        assert!(check("a cp-1\na cp-1\nb cp-2\na cp").is_ok());
+        assert!(check("a cp-1\nb cp-2\na cp-1\n").is_err());
     }
 }

@@ -36,6 +36,14 @@ use super::{
 /// Longest wait until a machine that boots has imported images.
 const IMAGES_LIMIT: Duration = Duration::from_secs(300);
 
+/// A folder that all machines of a test share, like a network file system that fences nobody.
+pub const SHARED: &str = "/mnt/shared";
+
+/// Where [`SHARED`] is on the host.
+pub fn shared_folder(state: &StateDir) -> PathBuf {
+    state.join("shared")
+}
+
 /// One machine. Dropping it does not destroy it: it goes away with its state folder.
 pub struct Machine {
     name: String,
@@ -145,6 +153,9 @@ impl Machine {
             "--bind={}:/var/lib/containerd",
             self.disk.containerd().display()
         ));
+        let shared = shared_folder(&self.state);
+        std::fs::create_dir_all(&shared)?;
+        command.arg(format!("--bind={}:{SHARED}", shared.display()));
         command.arg(format!("--machine={}", self.cgroup));
         command.arg(format!("--hostname={}", self.name));
         command.arg(format!("--directory={}", self.disk.root().display()));
