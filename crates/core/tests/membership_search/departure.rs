@@ -49,6 +49,8 @@ struct Machine {
     is_cordoned: bool,
     is_tainted: bool,
     pod: Pod,
+    /// A PodDisruptionBudget refuses its eviction.
+    is_protected: bool,
     /// The pod's container.
     runs: bool,
     /// What a person means: the machine is off, whatever is true. It ends when the operator hears from the machine.
@@ -71,6 +73,8 @@ struct Departures {
 }
 
 type Outcome = Result<State, &'static str>;
+/// An event, and the machine after it or the harm that it does.
+type Change = (&'static str, Result<Machine, &'static str>);
 
 impl Departures {
     fn facts(&self, machine: &Machine) -> Facts {
@@ -155,7 +159,7 @@ impl Machine {
         match act {
             Act::Drain => {
                 self.is_cordoned = true;
-                if self.pod == Pod::Running {
+                if self.pod == Pod::Running && !self.is_protected {
                     self.pod = Pod::Evicted;
                 }
             }
@@ -187,39 +191,59 @@ impl Machine {
     }
 
     /// What the machine, Kubernetes and etcd's controller do by themselves.
-    fn progress(self) -> Vec<(&'static str, Result<Self, &'static str>)> {
-        let mut events = Vec::new();
-        let mut add = |event, is_possible: bool, after: Self| {
-            events.extend((is_possible && after != self).then_some((event, Ok(after))));
-        };
+    fn progress(self) -> Vec<Change> {
         let has_kubelet = matches!(self.agent, Agent::Running | Agent::Absent);
         let reports = has_kubelet && !self.is_cut_off;
-        add(
-            "its Node follows its kubelet",
-            true,
-            Self {
-                is_silent: !reports,
-                ..self
-            },
-        );
-        add(
-            "its pod ends",
-            reports && self.pod != Pod::Running,
-            Self {
-                pod: Pod::Deleted,
-                runs: false,
-                ..self
-            },
-        );
-        add(
-            "it stops",
-            self.agent == Agent::Stopping,
-            Self {
-                agent: Agent::Stopped,
-                runs: false,
-                ..self
-            },
-        );
+        let mut events = self.changes([
+            (
+                "its Node follows its kubelet",
+                true,
+                Self {
+                    is_silent: !reports,
+                    ..self
+                },
+            ),
+            (
+                "its pod ends",
+                reports && self.pod != Pod::Running,
+                Self {
+                    pod: Pod::Deleted,
+                    runs: false,
+                    ..self
+                },
+            ),
+            (
+                "it stops",
+                self.agent == Agent::Stopping,
+                Self {
+                    agent: Agent::Stopped,
+                    runs: false,
+                    ..self
+                },
+            ),
+            (
+                "its budget allows an eviction",
+                self.is_cordoned,
+                Self {
+                    is_protected: false,
+                    ..self
+                },
+            ),
+        ]);
+        events.extend(self.member_progress());
+        events
+    }
+
+    /// The `events` that are possible and change something. Each has its name, whether it is possible, and its result.
+    fn changes<const N: usize>(self, events: [(&'static str, bool, Self); N]) -> Vec<Change> {
+        let events = events.into_iter();
+        events
+            .filter(|(_, is_possible, after)| *is_possible && *after != self)
+            .map(|(event, _, after)| (event, Ok(after)))
+            .collect()
+    }
+
+    fn member_progress(self) -> Vec<Change> {
         let is_wanted = self.wish == Wish::Stay;
         let has_member = matches!(self.member, Member::Needed | Member::AwaitsDrain);
         let member = if is_wanted {
@@ -227,19 +251,21 @@ impl Machine {
         } else {
             Member::AwaitsDrain
         };
-        add(
-            "etcd follows the spec",
-            has_member && !self.is_cut_off,
-            Self { member, ..self },
-        );
-        add(
-            "its silent member is removed",
-            has_member && self.is_cut_off && !is_wanted,
-            Self {
-                member: Member::None,
-                ..self
-            },
-        );
+        let mut events = self.changes([
+            (
+                "etcd follows the spec",
+                has_member && !self.is_cut_off,
+                Self { member, ..self },
+            ),
+            (
+                "its silent member is removed",
+                has_member && self.is_cut_off && !is_wanted,
+                Self {
+                    member: Member::None,
+                    ..self
+                },
+            ),
+        ]);
         let is_drained = matches!(
             self.stage,
             Some(Stage::Drained | Stage::Deleting | Stage::Deleted)
@@ -423,6 +449,7 @@ fn search(bug: Option<Bug>, agent: Agent, faults: u8) -> search::Found {
         is_cordoned: false,
         is_tainted: false,
         pod: Pod::Running,
+        is_protected: true,
         runs: true,
         is_declared_gone: false,
         took_turn: false,
