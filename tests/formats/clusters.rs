@@ -42,7 +42,8 @@ fn no_key_member_token_or_node_changes_and_nothing_stalls() -> Result<()> {
 
 async fn upgrade(stage: &SeedStage, format: u8, folder: &Path) -> Result<()> {
     let mut site = Site::new(stage, format, Path::new(PROGRAM)).await?;
-    let seed: Vec<Value> = read(folder, "seed.json")?;
+    let mut seed: Vec<Value> = read(folder, "seed.json")?;
+    seed.iter_mut().for_each(make_findings_new);
     let mut nodes_and_tokens: Vec<Value> = read(folder, "workload.json")?;
     nodes_and_tokens.iter_mut().for_each(make_fresh);
     store(stage, "/registry", &seed).await?;
@@ -103,6 +104,14 @@ fn make_fresh(object: &mut Value) {
     if let Some(expiration) = object.pointer_mut("/data/expiration") {
         let expires = Timestamp::now() + SignedDuration::from_hours(23);
         *expiration = json!(STANDARD.encode(format!("{expires:.0}")));
+    }
+}
+
+/// Nothing serves the endpoint of a capture, and that finding stalls an object once it has lasted.
+fn make_findings_new(object: &mut Value) {
+    let findings = object.pointer_mut("/status/findings");
+    for finding in findings.and_then(Value::as_array_mut).into_iter().flatten() {
+        finding["since"] = json!(format!("{:.0}", Timestamp::now()));
     }
 }
 
