@@ -44,6 +44,8 @@ pub struct Candidate {
     pub came_back: bool,
     /// The window that it requests has been open for 15 minutes. The same request gets no other one.
     pub had_window: bool,
+    /// Its last member was removed as unreachable or corrupt, so it is less likely to start one than a spare.
+    pub was_lost: bool,
     /// Neither its kubelet nor its API server answers. Only known while its member is silent.
     pub is_silent: bool,
 }

@@ -128,11 +128,12 @@ fn additions(facts: &Facts, proposals: &mut Vec<Proposal>) {
     });
 }
 
-/// The free machine with the fewest failed attempts, then in the emptiest failure domain, then first in the inventory.
+/// The free machine with the fewest failed attempts, then one that was not lost, then in the emptiest failure domain, then first in
+/// the inventory.
 fn best_machine(facts: &Facts) -> Option<&Candidate> {
     free_machines(facts).min_by_key(|machine| {
         let neighbours = crowd(facts, machine.failure_domain.as_ref());
-        (machine.attempts, neighbours)
+        (machine.attempts, machine.was_lost, neighbours)
     })
 }
 

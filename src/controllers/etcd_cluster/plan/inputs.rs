@@ -111,6 +111,7 @@ pub fn goal(observed: &Observed, ledger: &Ledger, now: Timestamp) -> Goal {
             },
             came_back: false,
             had_window: false,
+            was_lost: join.is_some_and(|join| join.rejoins == Some(true)),
             is_silent: false,
         }
     };

@@ -187,6 +187,7 @@ fn goal(state: &State) -> Goal {
                 attempts: row.attempts,
                 came_back: false,
                 had_window: false,
+                was_lost: false,
                 is_silent: false,
             })
             .collect(),
