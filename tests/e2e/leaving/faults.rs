@@ -11,7 +11,9 @@ use crate::stage::{MACHINES_LIMIT, tell};
 
 /// The pod keeps writing there, so it must not start elsewhere before the server is back and has stopped.
 pub fn cut_off_server(cluster: &Cluster<'_>) -> Result<()> {
-    let (lost, _) = lose_the_writer(cluster)?;
+    let (lost, others) = lose_the_writer(cluster)?;
+    cluster.awaits_voters(&others)?;
+    awaits_finding(cluster, &lost)?;
     cluster.awaits_writer(|node| node == lost)?;
     cluster
         .site
@@ -22,9 +24,11 @@ pub fn cut_off_server(cluster: &Cluster<'_>) -> Result<()> {
     cluster.awaits_writer(|node| node != lost)
 }
 
-/// The finding's command declares it gone. It comes back all the same, with its old containers.
+/// The finding's command declares it gone. It comes back all the same, with its old containers. This does not wait for the spare
+/// first, because silence alone removes only one member an hour.
 pub fn server_declared_gone(cluster: &Cluster<'_>) -> Result<()> {
-    let (lost, command) = lose_the_writer(cluster)?;
+    let (lost, others) = lose_the_writer(cluster)?;
+    let command = awaits_finding(cluster, &lost)?;
     let machine = cluster.machine(&lost);
     // In place of storage that fences a Node once its volumes are detached.
     machine.shell_output("pkill -STOP -f 'read [i]d'")?;
@@ -39,7 +43,7 @@ pub fn server_declared_gone(cluster: &Cluster<'_>) -> Result<()> {
             began.elapsed()
         ),
     );
-    cluster.list(&cluster.voters()?, 3)?;
+    cluster.awaits_voters(&others)?;
     cluster.awaits_health(CONTROL_PLANE)?;
 
     let began = Instant::now();
@@ -55,15 +59,19 @@ pub fn server_declared_gone(cluster: &Cluster<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Returns the server's name, and the command of the only finding once the spare has taken its place.
-fn lose_the_writer(cluster: &Cluster<'_>) -> Result<(String, String)> {
+/// Lists a spare, and cuts off the StatefulSet's server. Returns its name, and those of the other servers.
+fn lose_the_writer(cluster: &Cluster<'_>) -> Result<(String, Vec<String>)> {
     let mut servers = cluster.voters()?;
     servers.push(cluster.free_server()?);
     cluster.list(&servers, 3)?;
     let lost = servers.remove(0);
     cluster.move_writer_to(&lost)?;
     cluster.machine(&lost).unplug()?;
-    cluster.awaits_voters(&servers)?;
+    Ok((lost, servers))
+}
+
+/// Waits until the only finding is about the `lost` server, and names its pod. Returns the finding's command.
+fn awaits_finding(cluster: &Cluster<'_>, lost: &str) -> Result<String> {
     let finding = block_until("one finding", MACHINES_LIMIT, || {
         let findings = cluster.site.get(CONTROL_PLANE)?["status"]["findings"].take();
         let Some([only]) = findings.as_array().map(Vec::as_slice) else {
@@ -71,12 +79,12 @@ fn lose_the_writer(cluster: &Cluster<'_>) -> Result<(String, String)> {
         };
         let names_pod = only["evidence"].to_string().contains("default/writer-0");
         ensure!(
-            only["reason"] == "MachineDown" && only["machine"] == *lost && names_pod,
+            only["reason"] == "MachineDown" && only["machine"] == lost && names_pod,
             "{only}"
         );
         Ok(only.clone())
     })?;
     tell("leaving", &finding.to_string());
     let command = finding["command"].as_str().context("no command")?;
-    Ok((lost, command.to_owned()))
+    Ok(command.to_owned())
 }
