@@ -18,13 +18,21 @@ use serde_json::{Map, Value, json};
 const NONSENSE: &str = "\u{7}\u{2603} = {no";
 
 /// Fields that may have any text, by the end of their path, and the reason.
-const FREE: [(&str, &str); 5] = [
+const FREE: [(&str, &str); 7] = [
     (
         "addons[].content",
         "a bad addon holds nothing up, and its row in the status names it",
     ),
     ("extraEnvs[].value", "a variable may hold any text"),
     ("files[].content", "a file may hold any text"),
+    (
+        "waitFor[].in[]",
+        "another resource's field may hold any text",
+    ),
+    (
+        "waitFor[].notIn[]",
+        "another resource's field may hold any text",
+    ),
     (
         "preCommands[]",
         "only the machine knows what its shell takes",

@@ -56,7 +56,8 @@ pub fn of(kind: &str) -> Vec<Value> {
                 "externalAddress": "203.0.113.41",
             });
             let spec = json!({
-                "machines": [machine], "machineConfig": references(), "rollout": {"drain": "Minor", "follows": {"name": "a", "soak": "1h"}}, "certificates": rotation(),
+                "machines": [machine], "machineConfig": references(), "rollout": {"drain": "Minor", "follows": {"name": "a", "soak": "1h"}, "waitFor": wait_for()},
+                "certificates": rotation(),
             });
             let stores = [json!({"volume": {}}), own_ca()]
                 .map(|store| json!({"backup": other_backup(store)}));
@@ -182,7 +183,6 @@ fn etcd_cluster() -> Value {
         "paused": false,
         "rollout": {
             "strategy": "InPlace", "approval": "Manual", "driftPolicy": "Overwrite", "onDrainTimeout": "Wait", "reboot": reboot(), "windows": windows(),
-            "waitFor": wait_for(),
         },
     });
     json_patch::merge(&mut spec, &more);
