@@ -51,7 +51,7 @@ pub(crate) async fn reset(
     let host = former
         .as_ref()
         .map_or_else(|| inventory.host(machine), Ok)?;
-    let (name, destination) = (&host.name, &host.destination);
+    let name = &host.name;
     let gives_up = returns && inventory.lacks_spare;
     if gives_up && inventory.hosts.len() == 1 {
         return Err(
@@ -64,13 +64,7 @@ pub(crate) async fn reset(
             "has no spare: etcd is one member short until it is back",
         );
     }
-    let mut warning = format!(
-        "This erases Kubernetes on {name} of {} ({destination}), with any etcd data and backups there.",
-        inventory.name
-    );
-    if seed.is_none() {
-        warning += " If etcd needs its member, quorum is lost.";
-    }
+    let warning = warning(&inventory.name, host, seed.is_some());
     context.confirm_name(&warning, name, has_agreed)?;
     // Before the cluster loses the machine.
     let ssh = open_ssh()?;
@@ -110,6 +104,20 @@ pub(crate) async fn reset(
         );
     }
     Ok(())
+}
+
+/// What the user has to agree to.
+fn warning(cluster: &str, host: &Host, tells_operator: bool) -> String {
+    let Host {
+        name, destination, ..
+    } = host;
+    let mut warning = format!(
+        "This erases Kubernetes on {name} of {cluster} ({destination}), with any etcd data and backups there."
+    );
+    if !tells_operator {
+        warning += " If etcd needs its member, quorum is lost.";
+    }
+    warning
 }
 
 /// The machine, if it has left the list. It is known by its hostname, because another one may have its address by now.
