@@ -182,13 +182,18 @@ async fn quiet(cluster: &Cluster<'_>) -> Result<()> {
             .map(|r| format!("{} {} {}", r.verb, r.resource, r.name));
         Ok(shown.collect())
     };
+    let two_more_looks = async |kind: &str| {
+        let looks = operator.reconciles(kind).await?;
+        until("two more looks", async || {
+            ensure!(operator.reconciles(kind).await? >= looks + 2.0);
+            Ok(())
+        })
+        .await
+    };
+    // The ControlPlane's findings follow those of the pool.
+    two_more_looks("ControlPlane").await?;
     let before = writes()?;
-    let looks = operator.reconciles("NodePool").await?;
-    until("two more looks", async || {
-        ensure!(operator.reconciles("NodePool").await? >= looks + 2.0);
-        Ok(())
-    })
-    .await?;
+    two_more_looks("NodePool").await?;
     let after = writes()?;
     ensure!(after.len() == before.len(), "{:?}", &after[before.len()..]);
     Ok(())
