@@ -22,6 +22,7 @@ use seedbed_clients::runtime::metrics::Metrics;
 use seedbed_core::crd::NodePool;
 use serde::de::DeserializeOwned;
 
+use super::backups::Turns;
 use super::error::Error;
 use super::known_pools::KnownPools;
 use super::load::Load;
@@ -48,6 +49,7 @@ pub struct Context {
     pub workloads: WorkloadCache,
     /// Permits for work whose size users determine.
     pub load: Arc<Load>,
+    pub(crate) backup_turns: Arc<Turns>,
 }
 
 impl Context {
@@ -69,6 +71,7 @@ impl Context {
             known_pools: KnownPools::default(),
             workloads: WorkloadCache::default(),
             load: Arc::default(),
+            backup_turns: Arc::default(),
         }
     }
 
@@ -80,7 +83,7 @@ impl Context {
         self
     }
 
-    /// Opens every connection to a machine. No field of its own, because other programs may write this struct as a literal.
+    /// Opens every connection to a machine.
     pub(super) fn dialer(&self) -> &Arc<dyn Dialer> {
         &self.workloads.dialer
     }

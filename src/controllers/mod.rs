@@ -13,7 +13,7 @@
 //!   has what is remembered of an object.
 //! - Machines: `machines` (the driver that probes and changes them), `out_of_service` (how they leave, and whose turn it is).
 //! - Beside the reconciles of an EtcdCluster: `backups`, which also defragments its members.
-//! - Workload clusters: `kubelet_signer` (signs for kubelets), `known_pools`, `own_certificates`.
+//! - Workload clusters: `api_servers`, `kubelet_signer` (signs for kubelets), `known_pools`, `own_certificates`.
 //! - What all reconciles share: `context`. What commands may use, too: `planners`.
 #![cfg_attr(
     test,
@@ -28,6 +28,7 @@
     )
 )]
 
+mod api_servers;
 mod backups;
 #[cfg(test)]
 mod bound_tests;

@@ -1,15 +1,19 @@
 //! Backups of etcd, with the keys that make them usable.
 
 use kube::KubeSchema;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::rules;
 
-/// Backups of etcd with the cluster's keys, specs and ledger. Set one of `machines`, `s3` and `volume`.
+/// Backups of etcd with the cluster's keys, specs and ledger. Set at most one of `machines`, `s3` and `volume`.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = rules::one_store())]
 pub struct Backup {
+    /// Take none, and upgrade without one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disabled: Option<bool>,
     /// When to take one, in the five fields of a CronJob. Default `0 * * * *`: every hour.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 128))]
@@ -24,7 +28,7 @@ pub struct Backup {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "super::schema::time")]
     pub after: Option<String>,
-    /// `{}`: every machine that runs etcd keeps them, in `/var/lib/seedbed/agent/backups`. Needs agents.
+    /// `{}`: every machine that runs etcd keeps them, in `/var/lib/seedbed/agent/backups`. The default. Needs agents.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machines: Option<BackupMachines>,
     /// A bucket of S3, or of a server with its protocol.
@@ -33,13 +37,34 @@ pub struct Backup {
     /// `{}`: the volume that the chart mounts into the operator, in the directory `<namespace>/<name>`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub volume: Option<BackupVolume>,
-    /// Who can decrypt the backups: public keys of age, as `age-keygen` prints them. Keep the identities outside the seed.
+    /// Who can decrypt the backups: public keys of age. Default: an identity in the seed, and the delivery's SSH key.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(min = 1, max = 16), inner(length(min = 1, max = 2048)))]
     #[x_kube(validation = rules::recipients())]
     pub recipients: Vec<String>,
     /// Which backups stay. The others are deleted after each new one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<BackupRetention>,
+}
+
+impl Backup {
+    /// Whether the user has turned backups off.
+    pub fn is_disabled(&self) -> bool {
+        self.disabled == Some(true)
+    }
+
+    /// The settings in force for an etcd of Seedbed's. `None`: there are no backups.
+    pub(super) fn in_force(given: Option<&Self>, has_agent: bool) -> Option<Self> {
+        let mut backup = match given {
+            Some(given) if !given.is_disabled() => given.clone(),
+            None if has_agent => Self::default(),
+            _ => return None,
+        };
+        if backup.s3.is_none() && backup.volume.is_none() {
+            backup.machines = Some(BackupMachines {});
+        }
+        Some(backup)
+    }
 }
 
 /// The machines that run etcd. Has no settings.
@@ -130,6 +155,13 @@ pub struct BackupStatus {
     /// Number of backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub count: Option<i32>,
+    /// The newest backups, which an EtcdRestore can name. The newest comes first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64))]
+    pub available: Vec<AvailableBackup>,
+    /// True if only an identity in the seed opens the newest backup. Set `recipients` to survive the loss of the seed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub needs_seed: Option<bool>,
     /// Why the last attempt to read the store, or to take a backup, has failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 4096))]
@@ -150,4 +182,38 @@ pub struct BackupStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub before_upgrade: Option<String>,
+}
+
+impl BackupStatus {
+    /// The longest `available`.
+    pub const MOST_AVAILABLE: usize = 64;
+}
+
+/// A complete backup.
+#[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
+pub struct AvailableBackup {
+    /// Its name.
+    #[schemars(length(max = 64))]
+    pub name: String,
+    /// When it was taken, RFC 3339.
+    #[schemars(schema_with = "super::schema::time")]
+    pub time: String,
+    /// It has everything up to this revision of etcd.
+    pub revision: i64,
+    /// Why it was taken.
+    pub cause: BackupCause,
+}
+
+/// Why a backup was taken.
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(transform = super::schema::values)]
+pub enum BackupCause {
+    /// It was due.
+    Schedule,
+    /// Somebody has asked for it.
+    Request,
+    /// A minor upgrade was about to begin.
+    Upgrade,
+    /// It holds the state that a restore was about to replace, so it is never the `latest`.
+    Restore,
 }

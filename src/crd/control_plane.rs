@@ -92,7 +92,6 @@ use super::{
     validation = rules::encryption_stays(),
     validation = rules::one_way_etcd_prefix(),
     validation = rules::backup_of_stacked_etcd(),
-    validation = rules::store_or_preset(),
     validation = rules::preset_agent_keeps_port(),
     validation = rules::agent_or_preset_for_in_place()
 )]
@@ -207,7 +206,7 @@ pub struct ControlPlaneSpec {
     /// How changes reach machines that run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<Rollout>,
-    /// Backups of stacked etcd, with the keys that make them usable. Default none.
+    /// Backups of stacked etcd, with the keys that make them usable. Default with agents: hourly, on the machines.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<super::Backup>,
     /// The end-to-end check of each Node. It runs if the control plane has agents.
@@ -340,6 +339,12 @@ impl ControlPlaneSpec {
     /// Whether an agent runs on its machines.
     pub fn has_agent(&self) -> bool {
         self.agent.as_ref().and_then(|agent| agent.enabled) == Some(true)
+    }
+
+    /// The backups that are taken of its stacked etcd: `backup`, or the default of a cluster with agents.
+    pub fn backups(&self) -> Option<super::Backup> {
+        super::Backup::in_force(self.backup.as_ref(), self.has_agent())
+            .filter(|_| self.has_stacked_etcd())
     }
 
     /// Name of the EtcdCluster that holds the state of the ControlPlane `name`: its own, or the one

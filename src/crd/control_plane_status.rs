@@ -109,6 +109,14 @@ pub struct ControlPlaneStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub etcd_cluster: Option<String>,
+    /// ID of the etcd cluster that has got kubeadm's objects. They are applied again after a restore.
+    #[serde(
+        default,
+        rename = "etcdClusterID",
+        skip_serializing_if = "Option::is_none"
+    )]
+    #[schemars(length(max = 16))]
+    pub etcd_cluster_id: Option<String>,
     /// Healthy voters and members, for the printer column: `3/3`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
@@ -132,7 +140,7 @@ pub struct ControlPlaneStatus {
     /// Certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificates: Option<CertificatesStatus>,
-    /// What the store of `spec.backup` holds.
+    /// What the store of the backups holds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<super::BackupStatus>,
     /// The copy of keys and membership record that outlives this object.

@@ -72,7 +72,6 @@ use super::{
 )]
 #[x_kube(
     validation = rules::within_inventory("size"),
-    validation = rules::some_store(),
     validation = rules::one_way("dataDir", "'/var/lib/etcd'"),
     validation = rules::one_way("certificates.keyAlgorithm", "'ECDSA-P256'"),
     validation = rules::one_way("certificates.directory", "'/etc/kubernetes/pki'"),
@@ -159,7 +158,7 @@ pub struct EtcdClusterSpec {
     /// How changes reach machines that run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<Rollout>,
-    /// Backups, with the keys that make them usable. Default none.
+    /// Backups, with the keys that make them usable. Default with agents: hourly, on the machines.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<super::Backup>,
     /// Checks of arguments, settings and patches that only warn. A refusal names its check, unless that guards quorum,
@@ -181,6 +180,11 @@ impl EtcdClusterSpec {
     /// Whether an agent runs on its machines.
     pub fn has_agent(&self) -> bool {
         self.agent.as_ref().and_then(|agent| agent.enabled) == Some(true)
+    }
+
+    /// The backups that are taken: `backup`, or the default of a cluster with agents.
+    pub fn backups(&self) -> Option<super::Backup> {
+        super::Backup::in_force(self.backup.as_ref(), self.has_agent())
     }
 
     /// Whether its status says what machines run: by their agents or, if they are reimaged, by what they have joined with.

@@ -86,7 +86,7 @@ pub struct EtcdClusterStatus {
     #[schemars(length(max = 1))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["secretName".into()]))]
     pub adopted: Vec<AdoptedSecret>,
-    /// What the store of `spec.backup` holds.
+    /// What the store of the backups holds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<super::BackupStatus>,
     /// The copy of keys and membership record that outlives this object, if it has machines of its own.

@@ -77,29 +77,48 @@ pub enum RestoredKind {
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
 #[x_kube(validation = Rule::new("has(self.survivors) != has(self.backup)").message("set either survivors: {} or backup"))]
 pub struct RestoreSource {
-    /// The surviving member with the newest data. Only for a cluster without a quorum.
+    /// The newest data that has survived: that of a member, or the newest backup if that has more. Only without a quorum.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub survivors: Option<Survivors>,
-    /// A backup in the store of the cluster's `spec.backup`.
+    /// One of the cluster's backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<RestoredBackup>,
 }
 
-/// Has no settings.
+impl RestoreSource {
+    /// The Secret that opens the backup. `None`: the seed's own identity does.
+    pub fn identity_secret_name(&self) -> Option<&str> {
+        match &self.backup {
+            Some(backup) => backup.identity_secret_name.as_deref(),
+            None => self.survivors.as_ref()?.identity_secret_name.as_deref(),
+        }
+    }
+}
+
+/// The newest data.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
-pub struct Survivors {}
+#[serde(rename_all = "camelCase")]
+pub struct Survivors {
+    /// As `backup.identitySecretName`, in case a backup is newer than every member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253))]
+    #[x_kube(validation = super::rules::object_name("identitySecretName"))]
+    pub identity_secret_name: Option<String>,
+}
 
 /// A backup, and the key that opens it.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RestoredBackup {
-    /// A name from `seedbed backup list`, or `latest`.
+    /// A name from `status.backup.available` of the cluster, or `latest`.
     #[schemars(length(min = 1, max = 128))]
     pub name: String,
-    /// Secret with an age identity under the key `identity`. If the EtcdRestore owns it, it is deleted at the end.
+    /// Secret with an age identity under the key `identity`. If the EtcdRestore owns it, it is deleted at the end. Default: the
+    /// seed's own identity, which opens the backups of a cluster without `backup.recipients`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     #[x_kube(validation = super::rules::object_name("identitySecretName"))]
-    pub identity_secret_name: String,
+    pub identity_secret_name: Option<String>,
 }
 
 /// Progress of a restore.
@@ -114,16 +133,45 @@ pub struct EtcdRestoreStatus {
     #[schemars(schema_with = "super::schema::conditions")]
     pub conditions: Vec<Condition>,
     /// Planning, Blocked, AwaitingApproval: nothing has changed. Preparing: approved, and the data is being checked and
-    /// staged. Replacing: old members stop, and the new one starts. Completed: it runs, and the other machines join it.
+    /// staged. Replacing: old members stop, and the new one starts. Recovering: it runs, the other machines join it, and
+    /// the spec is applied again. Completed: the cluster is back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<RestorePhase>,
     /// What happens once it is approved. It does not change after that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<RestorePlan>,
+    /// What the restore still looks after once the new cluster runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery: Option<RestoreRecovery>,
     /// What is left for you to do.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), inner(length(min = 1, max = 8192)))]
     pub to_do: Vec<String>,
+}
+
+/// What follows the start of the new cluster.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RestoreRecovery {
+    /// When the new cluster has first answered, RFC 3339.
+    #[schemars(schema_with = "super::schema::time")]
+    pub since: String,
+    /// Machines whose kubelets have yet to restart. Absent: none has been asked yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(inner(length(min = 1, max = 253)))]
+    pub pending_kubelets: Option<Vec<String>>,
+    /// Why the first of them has not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 4096))]
+    pub kubelet_failure: Option<String>,
+    /// Machines that keep the data from before the restore, until the annotation `seedbed.dev/delete-old-data` is `true`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 128), inner(length(min = 1, max = 63)))]
+    pub old_data_on: Vec<String>,
+    /// The entries of `toDo` that Seedbed cannot tell to be done.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8), inner(length(min = 1, max = 8192)))]
+    pub notes: Vec<String>,
 }
 
 impl AsRef<[Condition]> for EtcdRestoreStatus {
@@ -147,14 +195,26 @@ pub enum RestorePhase {
     Preparing,
     /// Old members stop, and the new one starts.
     Replacing,
-    /// The new cluster runs.
+    /// The new cluster runs, and the rest is coming back.
+    Recovering,
+    /// The cluster is back.
     Completed,
 }
 
 impl RestorePhase {
-    /// Whether it is approved, and not finished.
+    /// Whether it is approved, and the new cluster does not run yet. No other restore may begin meanwhile.
     pub fn is_under_way(self) -> bool {
         matches!(self, Self::Preparing | Self::Replacing)
+    }
+
+    /// Whether the new cluster has taken the place of the old one.
+    pub fn has_replaced(self) -> bool {
+        matches!(self, Self::Recovering | Self::Completed)
+    }
+
+    /// Whether a plan has been approved.
+    pub fn has_begun(self) -> bool {
+        self.is_under_way() || self.has_replaced()
     }
 }
 
@@ -185,6 +245,10 @@ pub struct RestorePlan {
     /// Which writes are lost.
     #[schemars(length(max = 1024))]
     pub expected_loss: String,
+    /// What stops working meanwhile.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 1024))]
+    pub expected_outage: Option<String>,
     /// ID of the cluster that is replaced, hexadecimal.
     #[serde(rename = "oldClusterID")]
     #[schemars(length(max = 16))]
@@ -193,6 +257,13 @@ pub struct RestorePlan {
     #[schemars(length(max = 128))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub machines: Vec<RestoreMachine>,
+}
+
+impl RestorePlan {
+    /// The name of the backup. `None`: the source is a survivor.
+    pub fn backup(&self) -> Option<&str> {
+        self.source_time.as_ref().map(|_| &*self.source)
+    }
 }
 
 /// A machine in the plan of a restore.

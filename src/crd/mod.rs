@@ -45,7 +45,10 @@ mod worker_rollout;
 
 pub use addon::{Addon, AddonPolicy, AddonStatus, Builtin, BuiltinName};
 pub use agent::{Agent, FastFailover};
-pub use backup::{Backup, BackupMachines, BackupRetention, BackupS3, BackupStatus, BackupVolume};
+pub use backup::{
+    AvailableBackup, Backup, BackupCause, BackupMachines, BackupRetention, BackupS3, BackupStatus,
+    BackupVolume,
+};
 pub use check::Check;
 pub use common::*;
 pub use control_plane::*;

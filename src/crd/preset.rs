@@ -98,9 +98,6 @@ fn v0_4(spec: &mut Expansion) {
         let delay = json!({"name": "shutdown-delay-duration", "value": "5s"});
         spec.supply_item("/apiServer/extraArgs", "name", delay);
     }
-    if spec.has("/backup") && !spec.has("/backup/s3") && !spec.has("/backup/volume") {
-        spec.supply("/backup/machines", json!({}));
-    }
 
     supply_addon(spec, "network", "flannel", "v0.29.0");
     // Other network plugins enforce policies themselves.

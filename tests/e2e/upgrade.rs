@@ -171,6 +171,7 @@ fn wait_kubelets(cluster: &Cluster<'_>, load: Load) -> Result<()> {
 fn imaged(stage: &MachineStage) -> Result<()> {
     let (cluster, _) = older(stage, "imaged", PREVIOUS_RELEASE, |spec| {
         spec["rollout"] = json!({"strategy": "Reprovision"});
+        spec["backup"] = json!({"disabled": true});
     })?;
     wait_idle(&cluster, LIMIT)?;
     let writer = cluster.writer()?;

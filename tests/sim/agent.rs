@@ -179,6 +179,11 @@ pub fn serve(world: &mut World, name: &str, request: &http::Request<Bytes>) -> R
             world.machines.get_mut(name).unwrap().is_registered = false;
             respond(204, "")
         }
+        ("POST", "/v1/kubelet") => {
+            assert_eq!(request.body(), &agent.settings.machine);
+            world.log.say(format!("{name} restarts its kubelet"));
+            respond(204, "")
+        }
         ("POST", quota::ROUTE) => raise_quota(world, name, request.body()),
         ("GET", "/v1/restore") => restore::report(machine),
         ("POST", "/v1/restore") => restore::take(world, name, request.body()),

@@ -2,6 +2,7 @@
 
 use std::convert::identity;
 use std::pin::Pin;
+use std::process::Command;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -11,21 +12,28 @@ use crate::user::{Answers, UP, User, assert_says, with_cluster, with_seed};
 
 const SPARE: &str = "  - name: cp-3\n    address: 198.18.0.13\n";
 
-struct Delivery(Pin<Box<dyn Future<Output = Result<String, String>>>>);
+pub struct Delivery(Pin<Box<dyn Future<Output = Result<String, String>>>>);
 
 impl Delivery {
     fn start(user: &User) -> Self {
-        Self(Box::pin(user.command("deliver --watch --binary /bin/true")))
+        let key = user.file("SSH_KEY");
+        if !key.exists() {
+            let mut generate = Command::new("ssh-keygen");
+            generate.args(["-q", "-t", "ed25519", "-N", "", "-f"]);
+            assert!(generate.arg(key).status().unwrap().success());
+        }
+        let line = "deliver --watch --binary /bin/true --ssh-key SSH_KEY";
+        Self(Box::pin(user.command(line)))
     }
 
     /// Starts it, and waits until it has made the cluster.
-    async fn founds(user: &mut User) -> Self {
+    pub async fn founds(user: &mut User) -> Self {
         let mut delivery = Self::start(user);
         delivery.runs_until(user, 300, is_healthy).await;
         delivery
     }
 
-    async fn runs(&mut self, user: &mut User, seconds: u32) {
+    pub async fn runs(&mut self, user: &mut User, seconds: u32) {
         for _ in 0..seconds {
             let ended = tokio::time::timeout(Duration::from_secs(1), &mut self.0).await;
             assert!(ended.is_err(), "{ended:?}");

@@ -8,7 +8,8 @@
 //! A [`user`] runs commands in the same world, reaches its machines as [`servers`], and has a cluster that is its [`own_seed`].
 //! [`interrupted`] ends commands early, [`days`] checks what they say, and [`walks`] mixes them with [`incident`]s at random.
 //! [`separate_seed`] has the same days, and reads the objects.
-//! [`reviews`], [`restores`] and [`rotations`] check that commands do what was asked, and show it first.
+//! [`reviews`], [`restores`] and [`rotations`] check that commands do what was asked, and show it first, and
+//! [`default_backups`] that a cluster without a line about backups comes back.
 #![allow(
     clippy::large_futures,
     clippy::unwrap_used,
@@ -22,6 +23,7 @@ mod argo_cd;
 mod boots;
 mod command;
 mod days;
+mod default_backups;
 mod delivery;
 mod etcd;
 #[path = "../support/etcd_access.rs"]

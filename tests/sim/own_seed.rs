@@ -67,13 +67,18 @@ impl World {
     }
 
     pub fn go_back_to(&mut self, data: &Data) {
-        self.seed = data.seed.clone();
         *self.workload() = data.workload.clone();
-        self.has_gone_back = true;
+        if self.is_own_seed {
+            self.seed = data.seed.clone();
+            self.has_gone_back = true;
+        }
     }
 
     /// Members with a quorum catch up, and the others keep what they had when they stopped.
     pub fn replicate(&mut self) {
+        if self.etcds.is_empty() {
+            return;
+        }
         let has_quorum = self.etcds.values().any(|it| it.has_quorum(&self.machines));
         for name in Vec::from_iter(self.machines.keys().cloned()) {
             let machine = &self.machines[&name];

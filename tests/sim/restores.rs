@@ -10,7 +10,7 @@ const RESTORE: &str = "restore -f FILE --state STATE";
 
 impl User {
     /// Writes a ConfigMap, and takes a backup that has it. Returns the backup's name.
-    async fn backs_up(&mut self, mark: &str) -> String {
+    pub async fn backs_up(&mut self, mark: &str) -> String {
         let now = self.world().clock.now();
         let id = Id::new("ConfigMap", "default", "mark");
         self.world()
@@ -25,7 +25,7 @@ impl User {
             .to_owned()
     }
 
-    fn mark(&self) -> String {
+    pub fn mark(&self) -> String {
         let stored = self
             .world()
             .workload()

@@ -119,7 +119,13 @@ pub fn serve(world: &mut World, request: &Request) -> Result<Response, Failure> 
         if field("type") == "Warning" {
             world.warnings.push(format!("{reason}: {}", field("note")));
         }
-        if !ACTIONS_TOLD_ELSEWHERE.contains(&action) && !REASONS_TOLD_ELSEWHERE.contains(&reason) {
+        if reason == "BackupTaken" {
+            // Its size depends on random keys.
+            let (what, _) = field("note").split_once(": revision").unwrap();
+            world.log.push(Entry::Event(what.to_owned()));
+        } else if !ACTIONS_TOLD_ELSEWHERE.contains(&action)
+            && !REASONS_TOLD_ELSEWHERE.contains(&reason)
+        {
             world
                 .log
                 .push(Entry::Event(format!("event {reason}: {}", field("note"))));

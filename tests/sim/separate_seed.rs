@@ -67,7 +67,7 @@ impl User {
     }
 
     /// Boots the machines that have user data, and waits until the object is healthy.
-    async fn boots(&mut self) {
+    pub async fn boots(&mut self) {
         self.script(&["machines cp-1, cp-2, cp-3 boot"]).await;
         self.waits(30).await;
         if self.world().seed.store.all("NodePool").next().is_some() {
@@ -79,7 +79,7 @@ impl User {
     }
 
     /// Waits until the first finding of the ControlPlane has this reason, or else its health is this.
-    async fn waits_until(&mut self, wanted: &str, seconds: u32) {
+    pub async fn waits_until(&mut self, wanted: &str, seconds: u32) {
         for _ in 0..seconds {
             if self.first_finding()["reason"] == wanted
                 || self.status("ControlPlane", "/health") == wanted

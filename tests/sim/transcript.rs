@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use seedbed::objects::names;
+use seedbed_clients::backup::Name;
 use serde_json::Value;
 
 use crate::store::{Id, Object, Store, items};
@@ -155,7 +156,7 @@ impl Log {
             return self.masked(before) + SIZES + "...";
         }
         let tokens = self.tokens.iter().enumerate();
-        let text = tokens.fold(text.to_owned(), |text, (index, (id, _))| {
+        let text = tokens.fold(without_owners_of_backups(text), |text, (index, (id, _))| {
             text.replace(id, &numbered(index))
         });
         // Each with the minimum number of digits, because other words follow `plan`, too.
@@ -179,6 +180,15 @@ impl Log {
             masked
         })
     }
+}
+
+/// The name of a backup, such as `20270101-000440-7ab23f8d`, ends with the hash of a key.
+fn without_owners_of_backups(text: &str) -> String {
+    let masked = |word: &str| match word.get(..24).filter(|name| name.parse::<Name>().is_ok()) {
+        Some(_) => format!("{}...{}", &word[..16], &word[24..]),
+        None => word.to_owned(),
+    };
+    text.split_inclusive(' ').map(masked).collect()
 }
 
 fn belong_together(one: &Entry, next: &Entry) -> bool {

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use age::secrecy::ExposeSecret;
@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 use crate::command::carry_out;
 use crate::network::{admin_client, client_at};
 use crate::own_seed::{VIRTUAL_IP, of_operator};
-use crate::seed::NAMESPACE;
+use crate::seed::{KINDS, NAMESPACE};
 use crate::servers::Servers;
 use crate::simulation::Simulation;
 use crate::store::Id;
@@ -158,9 +158,6 @@ pub struct User {
 
 #[expect(deprecated, reason = "commands take the classic keys of age")]
 pub fn with_user(test: impl AsyncFnOnce(&mut User)) {
-    // All operators of a process queue for the same turns to take backups, so two worlds would change each other's timing.
-    static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
-    let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     seedbed::own_image::set(crate::script::IMAGE.to_owned());
     let identity = age::x25519::Identity::generate();
@@ -234,6 +231,18 @@ impl User {
         );
     }
 
+    /// Replaces a separate seed with an empty one.
+    pub fn loses_the_seed(&mut self) {
+        let objects = Vec::from_iter(KINDS.into_iter().flat_map(|kind| {
+            let world = self.world();
+            Vec::from_iter(world.seed.store.all(kind).map(|object| object.id.clone()))
+        }));
+        for id in objects {
+            self.world().seed.store.delete(&id);
+        }
+        self.simulation.restart();
+    }
+
     /// Applies the manifest to a separate seed, as kubectl would.
     pub async fn applies(&mut self) {
         let manifest = std::fs::read_to_string(self.file("FILE")).unwrap();
@@ -264,6 +273,7 @@ impl User {
             "FILE" => "cluster.yaml",
             "STATE" => "prod.seedbed",
             "IDENTITY" => "identity.txt",
+            "SSH_KEY" => "clusters-key",
             "OLD" => "old.yaml",
             "OTHER" => "other.seedbed",
             "OFFSITE" => "offsite",
@@ -331,7 +341,7 @@ impl User {
         }
         let word = |word: &str| match word {
             "KEY" => self.recipient.clone(),
-            "FILE" | "STATE" | "IDENTITY" | "OLD" | "OTHER" | "OFFSITE" => {
+            "FILE" | "STATE" | "IDENTITY" | "SSH_KEY" | "OLD" | "OTHER" | "OFFSITE" => {
                 self.file(word).display().to_string()
             }
             _ => word.to_owned(),
@@ -351,7 +361,8 @@ impl User {
         } else {
             self.file("SEED")
         };
-        let has_seed = kubeconfig.exists() && (!line.contains(" -f ") || line.starts_with("plan "));
+        let has_seed = kubeconfig.exists()
+            && (!line.contains(" -f ") || line.starts_with("plan ") || line.starts_with("move "));
         let context = Context {
             connector: Arc::new(Laptop {
                 world: self.simulation.world.clone(),

@@ -173,7 +173,7 @@ impl World {
         for etcd in self.etcds.values_mut() {
             etcd.elect(&self.machines);
         }
-        if self.is_own_seed {
+        if self.is_own_seed || self.has_heartbeats {
             self.replicate();
         }
         // Whether a controller manager signs, by the ControlPlanes that have an API server.

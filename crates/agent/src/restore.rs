@@ -86,6 +86,7 @@ fn note(settings: &Settings, order: RestoreOrder) -> Result<(), ChangeError> {
     }
     let refusal = match &order.task {
         RestoreTask::Start if !record.report.is_staged => "nothing is staged for this restore",
+        RestoreTask::Discard => "",
         _ if record.report.is_started => "it runs the cluster of this restore already",
         RestoreTask::Stage(staging) => {
             record.staging = Some(staging.clone());

@@ -29,7 +29,7 @@ use crate::machine::backups::ROUTE as BACKUPS;
 use crate::machine::host::{HostChange, HostReport};
 use crate::machine::leave::ROUTE as LEAVE;
 use crate::machine::member::ROUTE as MEMBER;
-use crate::machine::node::ROUTE as NODE;
+use crate::machine::node::{RESTART_ROUTE as KUBELET, ROUTE as NODE};
 use crate::machine::quota::{QuotaOrder, ROUTE as QUOTA};
 use crate::machine::restore::ROUTE as RESTORE;
 use crate::machine::{
@@ -268,6 +268,7 @@ pub fn routes(agent: Arc<Agent>) -> Router {
         .route(LEAVE, get(get_leave).post(post_leave))
         .route(MEMBER, get(get_member))
         .route(NODE, post(post_node))
+        .route(KUBELET, post(post_kubelet))
         .route(QUOTA, post(post_quota))
         .route(RESTORE, get(get_restore).post(post_restore))
         .route(
@@ -414,6 +415,10 @@ async fn post_confirmation(State(agent): State<Arc<Agent>>, body: Bytes) -> Resp
 
 async fn post_node(State(agent): State<Arc<Agent>>, body: Bytes) -> Response {
     take(agent, move |settings, _| node::register(settings, &body)).await
+}
+
+async fn post_kubelet(State(agent): State<Arc<Agent>>, body: Bytes) -> Response {
+    take(agent, move |settings, _| node::restart_kubelet(settings, &body)).await
 }
 
 async fn get_leave(State(agent): State<Arc<Agent>>) -> Result<String, (StatusCode, String)> {

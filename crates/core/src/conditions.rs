@@ -70,8 +70,8 @@ types! {
     PAUSED = "Paused"
     /// Every entry of `spec.addons` is applied to the workload cluster. Only with addons.
     ADDONS_APPLIED = "AddonsApplied"
-    /// The store holds a backup that is as recent as the schedule wants, and the last attempt has not failed. Only with
-    /// `spec.backup`. `Ready` does not depend on it.
+    /// The store holds a backup that is as recent as the schedule wants, and the last attempt has not failed. Only for
+    /// a cluster with backups. `Ready` does not depend on it.
     BACKED_UP = "BackedUp"
     /// The endpoint leads to an API server of the cluster, from the seed or from a machine. Unknown if neither can tell.
     ENDPOINT_REACHABLE = "EndpointReachable"

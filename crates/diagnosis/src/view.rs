@@ -253,7 +253,7 @@ pub fn rotation_step(phase: RotationPhase) -> &'static str {
 pub struct Backups<'a> {
     #[serde(flatten)]
     pub status: Option<&'a BackupStatus>,
-    /// `BackedUp`; `None` without `spec.backup`. Its time is now, so it would differ in every answer of a watch.
+    /// `BackedUp`; `None` without backups. Its time is now, so it would differ in every answer of a watch.
     #[serde(skip)]
     pub condition: Option<Condition>,
 }
@@ -265,14 +265,14 @@ impl<'a> Backups<'a> {
         let (spec, status) = if object.spec.has_stacked_etcd() {
             let status = object.status.as_ref();
             (
-                &object.spec.backup,
+                object.spec.backups(),
                 status.and_then(|one| one.backup.as_ref()),
             )
         } else {
             let etcd = view.etcd.as_ref().ok()?.as_ref()?;
             let status = etcd.status.as_ref();
             (
-                &etcd.spec.backup,
+                etcd.spec.backups(),
                 status.and_then(|one| one.backup.as_ref()),
             )
         };

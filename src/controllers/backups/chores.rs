@@ -60,7 +60,7 @@ impl Chores {
         let (mut conditions, now) = (Conditions::default(), context.clock.now());
         set_backed_up(
             &mut conditions,
-            cluster.spec.backup.as_ref(),
+            cluster.spec.backups().as_ref(),
             status.backup.as_ref(),
             now,
         );
@@ -90,7 +90,8 @@ impl Chores {
     ) -> Duration {
         let (mut state, now) = (self.lock(), context.clock.monotonic());
         // Whoever corrects the address of a store does not wait for the wrong one.
-        let is_outdated = |job: &mut Running| job.spec.is_some() && job.spec != cluster.spec.backup;
+        let is_outdated =
+            |job: &mut Running| job.spec.is_some() && job.spec != cluster.spec.backups();
         state.running.take_if(is_outdated);
         if let Some(running) = &state.running {
             return (now.saturating_sub(running.began) / 10).clamp(POLL.0, POLL.1);
@@ -123,11 +124,7 @@ fn count(cluster: &EtcdCluster, context: &Context) {
         .as_ref()
         .and_then(|status| status.backup.as_ref());
     let last = row.and_then(|row| row.last_time.as_ref()?.parse().ok());
-    let last = cluster
-        .spec
-        .backup
-        .as_ref()
-        .map(|_| last.unwrap_or_default());
+    let last = cluster.spec.backups().map(|_| last.unwrap_or_default());
     let names = [cluster.namespace().unwrap_or_default(), cluster.name_any()];
     context
         .metrics

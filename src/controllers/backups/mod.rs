@@ -33,7 +33,10 @@ use seedbed_core::objects::ledger;
 pub(crate) use self::agents::member_reports;
 pub(crate) use self::chores::Chores;
 pub use self::first_aid::first_aid;
-pub use self::plan::{awaited, upgrade_of_control_plane, upgrade_of_etcd, why_idle};
+pub use self::plan::{
+    Unsaved, chosen_etcd_minor, upgrade_of_control_plane, upgrade_of_etcd, why_idle,
+};
+pub(crate) use self::turns::Turns;
 use super::context::Context;
 
 /// How often an annotation is written again.
@@ -63,6 +66,7 @@ struct Job {
     etcd: Arc<dyn EtcdApi>,
     reach: Reach,
     events: Events,
+    turns: Arc<Turns>,
 }
 
 impl Job {
@@ -72,6 +76,7 @@ impl Job {
             etcd,
             reach: Reach::new(context),
             events: context.events.clone(),
+            turns: Arc::clone(&context.backup_turns),
         }
     }
 
@@ -128,12 +133,12 @@ fn endpoint(peer_url: &str) -> MemberEndpoint {
     MemberEndpoint { client_url }
 }
 
-/// The store of a cluster, in which backups of its namesakes are foreign; `None` without `spec.backup`.
+/// The store of a cluster, in which backups of its namesakes are foreign; `None` without backups.
 pub(crate) async fn store(
     context: &Context,
     cluster: &EtcdCluster,
 ) -> Result<Option<Store>, Error> {
-    let Some(spec) = &cluster.spec.backup else {
+    let Some(spec) = &cluster.spec.backups() else {
         return Ok(None);
     };
     let (store, ..) = take::open(&Reach::new(context), cluster, spec).await?;
@@ -141,7 +146,7 @@ pub(crate) async fn store(
 }
 
 /// Backs up what a restore is about to replace: from a healthy member, or else from the voter that has applied most. Waits for
-/// no turn, deletes nothing, and may take longer than a reconcile. `None` without `spec.backup`.
+/// no turn, deletes nothing, and may take longer than a reconcile. `None` without backups.
 ///
 /// # Errors
 /// Also if no voter answers.
@@ -150,11 +155,11 @@ pub(crate) async fn before_restore(
     cluster: &EtcdCluster,
     etcd: Arc<dyn EtcdApi>,
 ) -> Result<Option<Manifest>, Error> {
-    let Some(spec) = &cluster.spec.backup else {
+    let Some(spec) = &cluster.spec.backups() else {
         return Ok(None);
     };
     let job = Job::new(cluster, etcd, context);
-    let opened = take::open(&job.reach, cluster, spec).await?;
+    let opened = take::open_for_writing(&job.reach, cluster, spec).await?;
     let folders = opened.0.folders().await?;
     Box::pin(job.take(cluster, &opened, &folders, Cause::Restore))
         .await

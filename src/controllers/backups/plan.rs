@@ -16,7 +16,7 @@ use seedbed_core::domain::{KubeVersion, untrusted};
 use seedbed_core::membership::{AlarmKind, Answer, MemberHealth, MemberView, MemberViews, health};
 use seedbed_core::objects::etcd_cluster::owner;
 use seedbed_core::objects::hold::Hold;
-use seedbed_core::objects::{ledger, names};
+use seedbed_core::objects::{backup_keys, ledger, names};
 use seedbed_core::resolve::backup::Policy;
 use seedbed_core::resolve::control_plane::known_version;
 use seedbed_core::versions::etcd_minor;
@@ -59,6 +59,8 @@ pub enum Chore {
 #[derive(Clone)]
 pub struct Order {
     pub spec: crd::Backup,
+    /// The keys outside the seed that open backups if the spec names no recipients.
+    pub outside_keys: Vec<String>,
     /// The cluster's ID, which a restore changes.
     pub cluster_id: Option<String>,
     /// Names and addresses of the machines that keep the backups, if any do.
@@ -112,7 +114,7 @@ impl History {
 
     /// `status.backup`.
     pub fn row(&self, cluster: &EtcdCluster) -> Option<BackupStatus> {
-        cluster.spec.backup.as_ref()?;
+        cluster.spec.backups()?;
         let (found, stored) = (self.backup.as_ref(), stored_row(cluster));
         let mut row = found.map(|(_, row, _)| row).or(stored)?.clone();
         // An upgrade that was given up gets another backup when it is tried again.
@@ -177,7 +179,7 @@ fn order(
 ) -> Option<Order> {
     let row = stored_row(cluster).cloned().unwrap_or_default();
     let request = annotation(cluster, names::ANNOTATION_BACKUP_REQUESTED);
-    let spec = cluster.spec.backup.clone()?;
+    let spec = cluster.spec.backups()?;
     let holders = spec.machines.as_ref().map(|_| holders(cluster));
     let holders = holders.unwrap_or_default();
     let newcomers = holders.iter().filter(|holder| {
@@ -188,6 +190,7 @@ fn order(
         newcomers: newcomers.map(|(name, _)| name.clone()).collect(),
         holders,
         spec,
+        outside_keys: backup_keys::outside(cluster),
         cluster_id: cluster.status.as_ref()?.cluster_id.clone(),
         request: request.filter(|request| row.request.as_ref() != Some(request)),
         upgrade: upgrade_of_etcd(cluster).filter(|to| row.before_upgrade.as_ref() != Some(to)),
@@ -200,6 +203,7 @@ fn order(
     let is_wanted = order.upgrade.is_some()
         || last.cluster_id != order.cluster_id
         || last.holders != order.holders
+        || last.outside_keys != order.outside_keys
         || ((row.missing_on.is_some() || !order.newcomers.is_empty()) && waited >= 3 * PAUSE)
         || next.is_none_or(|next| next <= wall);
     let is_time = match history.failures {
@@ -287,7 +291,7 @@ fn annotation(object: &impl ResourceExt, key: &str) -> Option<String> {
 
 /// The minor release that a ControlPlane gets next, such as `v1.37`, if it is upgraded and has backups.
 pub fn upgrade_of_control_plane(object: &ControlPlane) -> Option<String> {
-    object.spec.backup.as_ref()?;
+    object.spec.backups()?;
     let (runs, wanted) = (
         known_version(object)?.minor,
         object.spec.version.parse::<KubeVersion>().ok()?.minor,
@@ -297,10 +301,16 @@ pub fn upgrade_of_control_plane(object: &ControlPlane) -> Option<String> {
 
 /// The same for an EtcdCluster: what its ControlPlane has told it, or else a release of etcd that no member has yet.
 pub fn upgrade_of_etcd(cluster: &EtcdCluster) -> Option<String> {
+    let announced =
+        owner(cluster).and_then(|_| annotation(cluster, names::ANNOTATION_UPGRADING_TO));
+    announced.or_else(|| chosen_etcd_minor(cluster))
+}
+
+/// A later minor release of etcd than its members have, if the user has asked for it. Otherwise, stacked etcd follows Kubernetes.
+pub fn chosen_etcd_minor(cluster: &EtcdCluster) -> Option<String> {
     let spec = &cluster.spec;
-    spec.backup.as_ref()?;
-    if owner(cluster).is_some() {
-        return annotation(cluster, names::ANNOTATION_UPGRADING_TO);
+    if owner(cluster).is_some() && spec.image_tag.is_none() {
+        return None;
     }
     let wanted = etcd_minor(spec.image_tag.as_ref().unwrap_or(&spec.version))?;
     let members = cluster.status.as_ref()?.members.iter();
@@ -310,24 +320,54 @@ pub fn upgrade_of_etcd(cluster: &EtcdCluster) -> Option<String> {
     (runs < wanted).then(|| format!("v3.{wanted}"))
 }
 
-/// Why the upgrade of `object` to this minor release has to wait. `etcd` has its data.
-pub fn awaited(
-    object: &impl ResourceExt,
-    etcd: Option<&EtcdCluster>,
-    release: &str,
-) -> Option<String> {
-    let (key, row) = (names::ANNOTATION_SKIP_BACKUP, etcd.and_then(stored_row));
-    let taken = row.and_then(|row| row.before_upgrade.as_deref());
-    if taken == Some(release) || annotation(object, key).as_deref() == Some(release) {
-        return None;
+/// What keeps an upgrade, which has no way back, from beginning.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Unsaved {
+    /// Its backup is being taken.
+    Pending,
+    Failed,
+    /// The cluster has no backups.
+    Impossible,
+}
+
+impl Unsaved {
+    /// `given` is `spec.backup` of the `object` that is to get this minor `release`. `etcd` has its data.
+    pub fn of(
+        object: &impl ResourceExt,
+        given: Option<&crd::Backup>,
+        has_backups: bool,
+        etcd: Option<&EtcdCluster>,
+        release: &str,
+    ) -> Option<Self> {
+        let row = etcd.and_then(stored_row);
+        let is_taken = row.is_some_and(|row| row.before_upgrade.as_deref() == Some(release));
+        let is_skipped = given.is_some_and(crd::Backup::is_disabled)
+            || annotation(object, names::ANNOTATION_SKIP_BACKUP).as_deref() == Some(release);
+        if is_taken || is_skipped {
+            None
+        } else if !has_backups {
+            Some(Self::Impossible)
+        } else if row.is_some_and(|row| row.failure.is_some()) {
+            Some(Self::Failed)
+        } else {
+            Some(Self::Pending)
+        }
     }
-    let state = match row.and_then(|row| row.failure.as_ref()) {
-        Some(_) => "has failed, as condition BackedUp says",
-        None => "is not stored yet",
-    };
-    Some(format!(
-        "the backup before {release} {state}; to upgrade without one, set the annotation {key}={release}"
-    ))
+
+    pub fn message(&self, release: &str) -> String {
+        let annotation = format!("the annotation {}={release}", names::ANNOTATION_SKIP_BACKUP);
+        let state = match self {
+            Self::Pending => "is not stored yet",
+            Self::Failed => "has failed, as condition BackedUp says",
+            Self::Impossible => {
+                return format!(
+                    "there is no way back from {release}, and Seedbed has no backup of its own to take first; back up etcd, and \
+                     approve the upgrade with {annotation}"
+                );
+            }
+        };
+        format!("the backup before {release} {state}; to upgrade without one, set {annotation}")
+    }
 }
 
 pub fn is_full(views: &MemberViews) -> bool {

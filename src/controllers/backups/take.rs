@@ -10,7 +10,8 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::api::PostParams;
 use kube::{Api, Client, Resource, ResourceExt};
 use seedbed_clients::backup::{
-    Cause, Credentials, Error, Folder, Manifest, Name, Origin, Owner, Store, retention, within,
+    Cause, Credentials, Error, Folder, Manifest, Name, Origin, Owner, Store, default_recipients,
+    retention, within,
 };
 use seedbed_clients::capsule::Capsule;
 use seedbed_clients::kube_ext::call::reason;
@@ -18,7 +19,7 @@ use seedbed_clients::kube_ext::owner::controller_of;
 use seedbed_clients::kube_ext::read::get_opt;
 use seedbed_core::bounds::Bound;
 use seedbed_core::conditions::EventReason;
-use seedbed_core::crd::{self, BackupStatus, EtcdCluster};
+use seedbed_core::crd::{self, AvailableBackup, BackupStatus, EtcdCluster};
 use seedbed_core::domain::size_in_words;
 use seedbed_core::domain::{rfc3339, untrusted};
 use seedbed_core::objects::kept;
@@ -28,7 +29,7 @@ use seedbed_core::resolve::backup::{Bucket, Policy, resolve};
 use zeroize::Zeroizing;
 
 use super::plan::{self, Order, Outcome};
-use super::{Job, Reach, agents, endpoint, turns};
+use super::{Job, Reach, agents, endpoint};
 use crate::write_status::count;
 
 /// Variable with the path of the volume. Like the next one, the chart sets it, and no tenant can.
@@ -88,6 +89,19 @@ pub async fn open(
     Ok((store.of(Some(owner)), policy, owner))
 }
 
+/// The same, with the default recipients in the policy if the spec names none.
+pub async fn open_for_writing(
+    reach: &Reach,
+    cluster: &EtcdCluster,
+    spec: &crd::Backup,
+) -> Result<Opened, Error> {
+    let (store, mut policy, owner) = open(reach, cluster, spec).await?;
+    if policy.recipients.is_empty() {
+        policy.recipients = Box::pin(default_recipients(&reach.client, cluster)).await?;
+    }
+    Ok((store, policy, owner))
+}
+
 /// Writes down the identity that backups go by, unless the CA is the user's. The next job tries again.
 async fn record_identity(secrets: &Api<Secret>, mut ca: Secret) {
     let is_due = controller_of(&ca.metadata).is_some()
@@ -140,6 +154,34 @@ fn on_volume(namespace: &str, name: &str) -> Result<Store, Error> {
     Store::directory(path, Some(namespace), name)
 }
 
+/// The rows of the newest backups. A manifest never changes, so only those are read that are not `known`.
+async fn available(
+    store: &Store,
+    folders: &[&Folder],
+    known: &[AvailableBackup],
+) -> Result<Vec<AvailableBackup>, Error> {
+    let mut rows = Vec::new();
+    let mut unknown = Vec::new();
+    for folder in folders.iter().take(BackupStatus::MOST_AVAILABLE) {
+        let name = folder.name.to_string();
+        match known.iter().find(|row| row.name == name) {
+            Some(row) => rows.push(row.clone()),
+            None => unknown.push(Folder::clone(folder)),
+        }
+    }
+    let entries = store.described(unknown).await?;
+    let manifests = entries.into_iter().filter_map(|(_, entry)| entry.ok());
+    rows.extend(manifests.map(|manifest| AvailableBackup {
+        name: manifest.name.to_string(),
+        time: rfc3339(manifest.time()),
+        revision: manifest.origin.revision,
+        cause: manifest.origin.cause,
+    }));
+    // Names begin with the time.
+    rows.sort_by(|one, other| other.name.cmp(&one.name));
+    Ok(rows)
+}
+
 fn said(error: &Error) -> String {
     untrusted(&error.to_string(), Bound::RowMessage.limit())
 }
@@ -148,7 +190,14 @@ impl Job {
     pub(super) async fn back_up(self, mut order: Order) -> Outcome {
         let endpoint = order.spec.s3.as_ref().and_then(|s3| s3.endpoint.as_deref());
         let namespace = self.cluster.namespace().unwrap_or_default();
-        let turn = turns::wait(&namespace, endpoint.unwrap_or_default()).await;
+        // The machines of one cluster are no bottleneck for another.
+        let machines = order
+            .spec
+            .machines
+            .as_ref()
+            .map(|_| self.cluster.name_any());
+        let server = machines.as_deref().or(endpoint).unwrap_or_default();
+        let turn = self.turns.wait(&namespace, server).await;
         let mut row = plan::stored_row(&self.cluster).cloned().unwrap_or_default();
         let done = within(
             Bound::BackupMilliseconds,
@@ -177,7 +226,7 @@ impl Job {
         if order.spec.machines.is_some() && order.holders.is_empty() && order.request.is_none() {
             return Ok(());
         }
-        let opened = open(&self.reach, &self.cluster, &order.spec).await?;
+        let opened = open_for_writing(&self.reach, &self.cluster, &order.spec).await?;
         let (store, policy, _) = &opened;
         let (folders, newest) = self.survey(&opened, order, row).await?;
         let Some(cause) = plan::cause(order, policy, newest.as_ref(), self.reach.clock.now())
@@ -274,6 +323,10 @@ impl Job {
         row.bytes = found.and_then(|found| found.bytes().try_into().ok());
         row.next = plan::due(order, policy, found).map(rfc3339);
         row.count = Some(count(own.len() - damaged));
+        let needs_seed = order.spec.recipients.is_empty()
+            && found.is_some_and(|found| found.origin.recipients.len() == 1);
+        row.needs_seed = needs_seed.then_some(true);
+        row.available = available(store, &own[damaged..], &row.available).await?;
         Ok((folders, newest))
     }
 

@@ -68,7 +68,7 @@ pub fn desired(
             // The ControlPlane manages the agents and rollouts of its machines.
             agent: None,
             rollout: None,
-            backup: spec.backup.clone(),
+            backup: spec.backups(),
             ignore_checks: spec.ignore_checks.clone(),
             paused: spec.paused,
         },

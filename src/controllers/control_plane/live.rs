@@ -48,6 +48,8 @@ pub struct Live {
     pub nodes_unread: bool,
     /// kubeadm's objects, and the labels and taints of Nodes, are in place.
     pub objects_in_place: bool,
+    /// The same for kubeadm's objects alone.
+    pub has_kubeadm_objects: bool,
     /// CoreDNS is outdated, and stays so until kube-proxy has started.
     pub awaits_kube_proxy: bool,
     /// The row of each entry of `spec.kubeconfigs`.

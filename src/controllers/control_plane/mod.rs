@@ -7,6 +7,7 @@
 mod act;
 mod addon_rows;
 mod addons;
+mod after_restore;
 mod catching_up;
 mod checks;
 mod departures;
@@ -192,6 +193,7 @@ async fn look_after(
         found,
         context,
     };
+    after_restore::forget_old_data(object, observed.etcd.as_ref(), context);
     let mut live = probe_machines(&published, permit).await?;
     live.is_self_hosted = context.dialer().is_own_cluster(&found.trust.ca_pem);
     let rollout = Box::pin(roll_out(
@@ -206,7 +208,7 @@ async fn look_after(
         None => Some(""),
     };
     if object.spec.addons.is_some() {
-        let id = cluster.filter(|id| !id.is_empty());
+        let id = after_restore::settled_id(observed.etcd.as_ref());
         let applied = Box::pin(addons::apply(&published, &live, id));
         live.addons = permit.while_waiting(applied).await;
         // The cluster was read before, and an addon may just have brought what enforces them.

@@ -217,6 +217,7 @@ async fn bring_in_place(
         let rendered = Arc::new(RenderedObjects { inputs, hash });
         found.rendered.put(rendered, now);
     }
+    live.has_kubeadm_objects = objects_in_place;
     match workload::nodes(client, &names).await {
         Ok(nodes) => live.nodes = nodes,
         Err(error) => {

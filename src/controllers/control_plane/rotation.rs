@@ -115,11 +115,7 @@ async fn may_go_on(
     let (object, stored, context) = (published.object, &published.found.keys, published.context);
     if rotation::awaits_copy(object, stored, live) {
         request_backup(published, false).await;
-        let backup = object
-            .spec
-            .backup
-            .as_ref()
-            .map_or("", |_| "the next backup, or ");
+        let backup = object.spec.backups().map_or("", |_| "the next backup, or ");
         return Err(Hold::For(format!(
             "a copy of the new keys outside the cluster: {backup}seedbed kubeconfig -f FILE"
         )));
@@ -258,7 +254,7 @@ async fn purge(published: &Published<'_>) -> Result<(), Hold> {
 async fn request_backup(published: &Published<'_>, is_last: bool) {
     let Some(etcd) = published
         .etcd
-        .filter(|_| published.object.spec.backup.is_some())
+        .filter(|_| published.object.spec.backups().is_some())
     else {
         return;
     };

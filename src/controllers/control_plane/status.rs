@@ -23,6 +23,7 @@ use seedbed_core::rollout::wave::is_asked_for;
 use seedbed_core::versions;
 
 use super::addon_rows;
+use super::after_restore::settled_id;
 use super::live::Live;
 use super::machine_rows::{awaited, is_in_use, row, why_held};
 use super::plan::upgrade::{api_server_version, record_of, status_version};
@@ -86,7 +87,7 @@ pub fn status(facts: &Facts<'_>) -> (ControlPlaneStatus, Vec<EventSpec>) {
     let backup = backup(facts, &stored);
     set_backed_up(
         &mut conditions,
-        facts.object.spec.backup.as_ref(),
+        facts.object.spec.backups().as_ref(),
         backup.as_ref(),
         facts.now,
     );
@@ -130,7 +131,7 @@ pub fn status(facts: &Facts<'_>) -> (ControlPlaneStatus, Vec<EventSpec>) {
 
 /// What its EtcdCluster says of the backups, or else what it has said last.
 fn backup(facts: &Facts<'_>, stored: &ControlPlaneStatus) -> Option<BackupStatus> {
-    facts.object.spec.backup.as_ref()?;
+    facts.object.spec.backups()?;
     let etcd = facts.progress.etcd();
     match etcd.filter(|etcd| is_controlled_by(&etcd.metadata, facts.object)) {
         Some(etcd) => etcd.status.as_ref()?.backup.clone(),
@@ -191,6 +192,9 @@ fn of_the_machines(
     if let Some(departures) = &live.departures {
         status.out_of_service.clone_from(&departures.rows);
         status.turn.clone_from(&departures.turn);
+    }
+    if let Some(id) = settled_id(facts.progress.etcd()).filter(|_| live.has_kubeadm_objects) {
+        status.etcd_cluster_id = Some(id.to_owned());
     }
     status.addons.clone_from(&live.addons);
     status.kubeconfigs.clone_from(&live.kubeconfigs);

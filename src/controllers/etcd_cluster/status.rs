@@ -196,7 +196,7 @@ pub fn with_conditions(
     conditions.keep_unknown(&without_probes(&stored.conditions));
     set_backed_up(
         &mut conditions,
-        cluster.spec.backup.as_ref(),
+        cluster.spec.backups().as_ref(),
         stored.backup.as_ref(),
         now,
     );

@@ -2,7 +2,7 @@
 
 use kube::api::PostParams;
 use kube::{Api, ResourceExt};
-use seedbed_clients::agent::orders::{order, prefixes, tidy};
+use seedbed_clients::agent::orders::{Agents, order, prefixes, tidy};
 use seedbed_core::crd::{EtcdCluster, RestoreMachine, RestorePlan};
 use seedbed_core::domain::peer_url;
 use seedbed_core::machine::restore::{RestoreTask, Staging};
@@ -10,8 +10,8 @@ use seedbed_core::objects::names;
 
 use super::observe::Observed;
 use super::plan::{new_ids, token};
-use super::status::Progress;
-use super::{IDLE, WAITING, not_taken, source, steps};
+use super::recovery::may_delete_old_data;
+use super::{not_taken, source, steps};
 use crate::FIELD_MANAGER;
 use crate::error::{Error, Stop};
 use crate::etcd_cluster::plan::restored::refounded;
@@ -21,7 +21,7 @@ use crate::write_status::{Fence, write_status};
 type Done = Result<(), Stop<String>>;
 
 /// Stops lost machines that come back with their old data, before two of them can form a quorum.
-pub async fn stop_returned(observed: &Observed<'_>, plan: &RestorePlan) -> Progress {
+pub async fn stop_returned(observed: &Observed<'_>, plan: &RestorePlan) {
     for (seen, report) in steps::unstopped(plan, &observed.machines) {
         if !report.is_busy && order(observed, &seen.name, RestoreTask::Stop).await.is_ok() {
             tracing::info!(
@@ -30,11 +30,32 @@ pub async fn stop_returned(observed: &Observed<'_>, plan: &RestorePlan) -> Progr
             );
         }
     }
-    Progress::Watching(if observed.machines.is_empty() {
-        IDLE
-    } else {
-        WAITING
-    })
+}
+
+/// Has the machines that have joined the new cluster delete their old data, if a person has asked for that. Returns those that
+/// have done so.
+pub async fn delete_old_data<'a>(observed: &'a Observed<'_>) -> Vec<&'a str> {
+    let mut done = Vec::new();
+    // An order would make an agent forget what it has done for a later restore.
+    let annotations = observed.cluster.annotations();
+    if annotations.contains_key(names::ANNOTATION_RESTORING) {
+        return done;
+    }
+    for seen in &observed.machines {
+        let is_due = seen.has_started && may_delete_old_data(observed.restore, &seen.name);
+        match seen.own().filter(|_| is_due) {
+            Some(report) if report.is_discarded => done.push(seen.name.as_str()),
+            Some(report) if !report.is_busy => {
+                let ordered = order(observed, &seen.name, RestoreTask::Discard).await;
+                let failure = ordered.err().map(|error| error.to_string());
+                if let Some(why) = failure.as_ref().or(report.failed.as_ref()) {
+                    tracing::warn!(machine = seen.name, why, "the old data is not deleted yet");
+                }
+            }
+            _ => {}
+        }
+    }
+    done
 }
 
 /// Sets or removes the annotation with which the EtcdCluster leaves its members alone.
@@ -43,11 +64,6 @@ pub async fn hold(observed: &Observed<'_>, holds: bool) -> Done {
     let (annotations, key) = (cluster.annotations_mut(), names::ANNOTATION_RESTORING);
     annotations.remove(key);
     annotations.extend(holds.then(|| (key.to_owned(), observed.restore.name_any())));
-    if !holds && observed.cluster.spec.backup.is_some() {
-        // Earlier backups have the ledger of the old cluster.
-        let request = observed.restore.uid().unwrap_or_default();
-        annotations.insert(names::ANNOTATION_BACKUP_REQUESTED.to_owned(), request);
-    }
     // It would let members of the old cluster take the ledger back.
     annotations.remove(names::ANNOTATION_ACCEPT_CLUSTER);
     let api: Api<EtcdCluster> = observed.context.api(&cluster);
@@ -64,16 +80,15 @@ pub async fn hold(observed: &Observed<'_>, holds: bool) -> Done {
 }
 
 pub async fn stage(observed: &Observed<'_>, plan: &RestorePlan, founder: &RestoreMachine) -> Done {
-    let backup = observed.restore.spec.source.backup.as_ref();
-    if let Some(backup) = backup {
-        source::send(observed, backup, &plan.source, founder).await?;
+    if let Some(backup) = plan.backup() {
+        source::send(observed, backup, founder).await?;
     }
     let status = observed.cluster.status.as_ref();
     let seen = status.and_then(|status| status.revision.max(status.lost_revision));
     let staging = Staging {
-        is_sent: backup.is_some(),
+        is_sent: plan.backup().is_some(),
         peer_url: peer_url(&founder.address),
-        token: token(observed.restore),
+        token: token(&observed.uid()),
         seen_revision: seen.unwrap_or_default(),
     };
     order(observed, &founder.name, RestoreTask::Stage(staging))
@@ -84,7 +99,7 @@ pub async fn stage(observed: &Observed<'_>, plan: &RestorePlan, founder: &Restor
 /// Writes the new cluster into the status of the EtcdCluster, whose controller copies it into the ledger ConfigMap.
 pub async fn record(observed: &Observed<'_>, plan: &RestorePlan, founder: &RestoreMachine) -> Done {
     let (cluster, context) = (&observed.cluster, observed.context);
-    let ids = new_ids(&token(observed.restore), &founder.address);
+    let ids = new_ids(&token(&observed.uid()), &founder.address);
     let why = format!("EtcdRestore {} is approved", observed.restore.name_any());
     let status = refounded(cluster, plan, founder, ids, why, context.clock.now());
     write_status(
@@ -99,14 +114,12 @@ pub async fn record(observed: &Observed<'_>, plan: &RestorePlan, founder: &Resto
 }
 
 /// Removes what must not come back with old data.
-pub async fn finish(observed: &Observed<'_>, founder: &RestoreMachine) -> Done {
+pub async fn finish(observed: &Observed<'_>, plan: &RestorePlan, founder: &RestoreMachine) -> Done {
     let etcd = observed.context.connect(&observed.cluster).await?;
-    let backup = observed.restore.spec.source.backup.as_ref();
-    let prefixes = backup.map(|_| prefixes(&observed.cluster, observed.control_plane.as_ref()));
+    let prefixes = plan
+        .backup()
+        .map(|_| prefixes(Some(&observed.cluster), observed.control_plane.as_ref()));
     let tidied = tidy(&*etcd, &endpoint(&peer_url(&founder.address)), prefixes).await;
     tidied.map_err(|error| Stop::At(error.to_string()))?;
-    if let Some(backup) = backup {
-        source::forget_identity(observed, backup).await?;
-    }
-    Ok(())
+    Ok(source::forget_identity(observed).await?)
 }

@@ -23,7 +23,9 @@ use seedbed_core::objects::{ledger, names};
 use seedbed_core::pki::Ca;
 use seedbed_core::pki::state::FoundCa;
 
+use super::later_member::with_later_member;
 use super::plan::{Seen, founder, new_ids, token};
+use super::recovery::may_delete_old_data;
 use super::steps::Facts;
 use crate::error::{Error, Stop};
 use crate::etcd_cluster::memory::Context;
@@ -126,14 +128,15 @@ async fn cluster(
 fn to_ask(restore: &EtcdRestore, cluster: &EtcdCluster) -> Vec<(String, String)> {
     let (phase, ledger) = (restore.phase(), ledger::founded(Some(cluster)));
     let plan = restore.status.as_ref().and_then(|said| said.plan.as_ref());
-    if let Some(plan) = plan.filter(|_| phase.is_under_way() || phase == RestorePhase::Completed) {
+    if let Some(plan) = plan.filter(|_| phase.has_begun()) {
         let has_joined = |name: &str| {
             let slot = ledger.and_then(|ledger| ledger::slot(ledger, name));
             slot.is_some_and(|slot| slot.started)
         };
-        let rows = plan.machines.iter();
-        let rows = rows.filter(|row| {
-            phase.is_under_way() || (row.role == RestoreRole::Off && !has_joined(&row.name))
+        let rows = plan.machines.iter().filter(|row| {
+            phase.is_under_way()
+                || (row.role == RestoreRole::Off && !has_joined(&row.name))
+                || may_delete_old_data(restore, &row.name)
         });
         return rows
             .map(|row| (row.name.clone(), row.address.clone()))
@@ -199,7 +202,7 @@ impl Observed<'_> {
             name,
             address,
         };
-        seen.with_later_member(self.restore, &self.cluster)
+        with_later_member(seen, self.restore, &self.cluster)
     }
 
     async fn report(&self, address: &str) -> Result<RestoreReport, AgentError> {
@@ -279,7 +282,7 @@ pub async fn check_turn(observed: &Observed<'_>) -> Result<(), Stop<String>> {
             .await
             .map_err(Error::api("listing the EtcdRestores"))?;
         let is_open = |other: &&EtcdRestore| {
-            other.spec.cluster_ref.name == name && other.phase() != RestorePhase::Completed
+            other.spec.cluster_ref.name == name && !other.phase().has_replaced()
         };
         if let Some(other) = page
             .items
@@ -300,14 +303,44 @@ pub async fn check_turn(observed: &Observed<'_>) -> Result<(), Stop<String>> {
     Ok(())
 }
 
-/// The machines that are marked as lost.
-pub async fn lost_marks(observed: &Observed<'_>) -> Result<BTreeSet<String>, Error> {
-    let marks = marks::live(&observed.cluster, observed.context)
-        .await?
-        .into_iter();
-    Ok(marks
-        .filter_map(|(name, mark)| mark.lost.map(|_| name))
-        .collect())
+/// The machines that are marked as lost, or that the restore calls so.
+pub async fn lost_machines(observed: &Observed<'_>) -> Result<BTreeSet<String>, Stop<String>> {
+    let named = &observed.restore.spec.lost_machines;
+    let known = Vec::from_iter(observed.machines.iter().map(|machine| &*machine.name));
+    if let Some(name) = named.iter().find(|name| !known.contains(&name.as_str())) {
+        return Err(Stop::At(format!(
+            "spec.lostMachines has {name:?}, which is no machine of the cluster; use one of {}",
+            known.join(", ")
+        )));
+    }
+    let marks = marks::live(&observed.cluster, observed.context).await?;
+    let marked = marks
+        .into_iter()
+        .filter_map(|(name, mark)| mark.lost.map(|_| name));
+    Ok(marked.chain(named.iter().cloned()).collect())
+}
+
+/// The ControlPlanes that have their data in the cluster.
+pub async fn control_planes(observed: &Observed<'_>) -> Result<Vec<ControlPlane>, Error> {
+    if let Some(owner) = &observed.control_plane {
+        return Ok(vec![owner.clone()]);
+    }
+    let api: Api<ControlPlane> = observed.context.api(observed.restore);
+    let cluster = observed.cluster.name_any();
+    let mut params = ListParams::default().limit(OBJECTS_PER_PAGE);
+    let mut users = Vec::new();
+    loop {
+        let page = list(&api, &params).await;
+        let page = page.map_err(Error::api("listing the ControlPlanes"))?;
+        users.extend(page.items.into_iter().filter(|object| {
+            !object.spec.has_stacked_etcd()
+                && object.spec.etcd_cluster(&object.name_any()) == Some(&cluster)
+        }));
+        params.continue_token = page.next;
+        if params.continue_token.is_none() {
+            return Ok(users);
+        }
+    }
 }
 
 /// The facts for the next step of an approved plan.
@@ -318,7 +351,7 @@ pub async fn facts<'a>(
     let (restore, cluster) = (observed.restore, &observed.cluster);
     let again = |why: &str| Stop::At(format!("{why}; delete this EtcdRestore, and restore again"));
     let founder = founder(plan).ok_or_else(|| again("the plan has no founder"))?;
-    let (new, _) = new_ids(&token(restore), &founder.address);
+    let (new, _) = new_ids(&token(&observed.uid()), &founder.address);
     let recorded = cluster
         .status
         .as_ref()

@@ -5,17 +5,14 @@ use std::collections::BTreeSet;
 
 use aws_lc_rs::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 use jiff::Timestamp;
-use kube::ResourceExt;
-use seedbed_core::conditions::{QUORUM_HEALTHY, is_true};
-use seedbed_core::crd::{
-    EtcdCluster, EtcdRestore, RestoreMachine, RestorePhase, RestorePlan, RestoreRole,
-};
+use seedbed_clients::backup::{self, Manifest};
+use seedbed_core::crd::{Machine, RestoreMachine, RestorePlan, RestoreRole};
 use seedbed_core::domain::{ClusterId, MemberId, peer_url, rfc3339, sha256_hex};
 use seedbed_core::machine::restore::RestoreReport;
-use seedbed_core::membership::{machine_and_generation, quorum};
+use seedbed_core::membership::quorum;
 use seedbed_core::objects::ledger;
 
-use crate::etcd_cluster::plan::inputs::last_generation;
+use super::loss;
 
 /// A machine, as it answers now.
 #[derive(Clone, Debug)]
@@ -44,45 +41,71 @@ impl Seen {
     pub fn own(&self) -> Option<&RestoreReport> {
         self.with(self.member.as_ref())
     }
+}
 
-    /// Takes the member that its agent reports, if that was added after all that the ledger knows. A ledger from an old copy of
-    /// the keys cannot catch up without a quorum. Once a plan is approved, this is only so for its founder.
-    pub fn with_later_member(mut self, restore: &EtcdRestore, cluster: &EtcdCluster) -> Self {
-        let reported = self
-            .report
-            .as_ref()
-            .ok()
-            .and_then(|report| report.member.clone());
-        let (ledger, phase) = (ledger::founded(Some(cluster)), restore.phase());
-        let is_later = reported
-            .as_deref()
-            .and_then(machine_and_generation)
-            .is_some_and(|(machine, generation)| {
-                machine == self.name && i64::from(generation) > ledger.map_or(0, last_generation)
-            });
-        let plan = restore
-            .status
-            .as_ref()
-            .and_then(|status| status.plan.as_ref());
-        let is_open = !phase.is_under_way() && phase != RestorePhase::Completed;
-        let founds = plan
-            .and_then(founder)
-            .is_some_and(|row| row.role == RestoreRole::Founder && row.member == reported);
-        if is_later && (is_open || founds) {
-            (self.member, self.has_started) = (reported, true);
+/// All that a plan depends on. The operator fills it from the seed, and `seedbed restore -f` from the machines.
+pub struct Situation<'a> {
+    /// What agents know the restore by. No other restore has it.
+    pub uid: &'a str,
+    /// The ID of the cluster that is replaced. Empty: nobody knows it.
+    pub cluster_id: &'a str,
+    pub machines: &'a [Seen],
+    /// The machines of the spec. Only these can get a backup.
+    pub listed: &'a [Machine],
+    /// The machines that must not found the new cluster.
+    pub lost: &'a BTreeSet<String>,
+    /// How many voters etcd has, if it had a quorum when it was last probed.
+    pub voters_with_quorum: Option<usize>,
+    /// The highest revision that the cluster is known to have reached.
+    pub seen_revision: Option<i64>,
+    pub source: &'a Source,
+}
+
+/// What the user has asked for.
+pub enum Source {
+    /// The data of a survivor or of this backup, whichever is newer.
+    Newest(NewestBackup),
+    Backup(Backup),
+}
+
+/// What is known of the cluster's newest backup.
+pub enum NewestBackup {
+    None,
+    /// Why the store cannot be read.
+    Unknown(String),
+    /// Whoever gets a plan for it has yet to prove that it can be restored.
+    Found(Backup),
+    Unusable {
+        backup: Backup,
+        why: String,
+    },
+}
+
+#[derive(Clone, Debug)]
+pub struct Backup {
+    pub name: String,
+    pub time: Timestamp,
+    pub revision: i64,
+}
+
+impl From<&Manifest> for Backup {
+    fn from(manifest: &Manifest) -> Self {
+        Self {
+            name: manifest.name.to_string(),
+            time: manifest.time(),
+            revision: manifest.origin.revision,
         }
-        self
     }
 }
 
-pub enum Source {
-    Survivors,
-    /// A backup that has been read to its end.
-    Backup {
-        name: String,
-        time: Timestamp,
-        revision: i64,
-    },
+impl From<Result<Manifest, backup::Error>> for NewestBackup {
+    fn from(latest: Result<Manifest, backup::Error>) -> Self {
+        match latest {
+            Ok(manifest) => Self::Found(Backup::from(&manifest)),
+            Err(backup::Error::Empty(_)) => Self::None,
+            Err(error) => Self::Unknown(error.to_string()),
+        }
+    }
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -99,8 +122,8 @@ pub enum Proposal {
 }
 
 /// The token of the new cluster. No other restore or founding has it.
-pub fn token(restore: &EtcdRestore) -> String {
-    format!("{}{}", ledger::RESTORED, restore.uid().unwrap_or_default())
+pub fn token(uid: &str) -> String {
+    format!("{}{uid}", ledger::RESTORED)
 }
 
 /// The IDs that `etcdutl` derives for a cluster of one member. Because they are known beforehand, the ledger has them before the
@@ -121,77 +144,94 @@ pub fn founder(plan: &RestorePlan) -> Option<&RestoreMachine> {
     plan.machines.iter().find(|machine| founds(machine.role))
 }
 
-/// `marked` are the machines with the annotation `seedbed.dev/machine-lost`.
-pub fn propose(
-    restore: &EtcdRestore,
-    cluster: &EtcdCluster,
-    machines: &[Seen],
-    marked: &BTreeSet<String>,
-    source: Source,
-) -> Proposal {
-    let proposed = || {
-        let lost = &restore.spec.lost_machines;
-        check_names(lost, machines)?;
-        let mut rows = old_members(machines)?;
-        let is_fit =
-            |machine: &&Seen| !lost.contains(&machine.name) && !marked.contains(&machine.name);
-        let fit: Vec<&Seen> = machines.iter().filter(is_fit).collect();
-        let seen = cluster.status.as_ref().and_then(|status| status.revision);
-        check_quorum(cluster, machines, &source)?;
-        let (founder, mut plan) = match source {
-            Source::Survivors => {
-                let (founder, revision) = newest(&fit)?;
-                (founder, of_survivor(&founder.name, revision, seen))
-            }
-            Source::Backup {
-                name,
-                time,
-                revision,
-            } => (any_founder(cluster, &fit)?, of_backup(name, time, revision)),
-        };
-        let before = rows.iter().position(|row| row.name == founder.name);
-        let before = before.map(|index| rows.remove(index));
-        let first = RestoreMachine {
-            name: founder.name.clone(),
-            address: founder.address.clone(),
-            member: before.and_then(|row| row.member),
-            role: match founder.has_started && founder.own().is_some() {
-                true => RestoreRole::Founder,
-                false => RestoreRole::NewFounder,
-            },
-        };
-        plan.machines = [vec![first], rows].concat();
-        let status = cluster.status.as_ref();
-        plan.old_cluster_id = status
-            .and_then(|of| of.cluster_id.clone())
-            .unwrap_or_default();
-        plan.hash = hash(restore, &plan);
-        Ok(Box::new(plan))
-    };
-    proposed().map_or_else(|other| other, Proposal::Plan)
+pub fn propose(situation: &Situation<'_>) -> Proposal {
+    match plan(situation) {
+        Ok(plan) => Proposal::Plan(Box::new(plan)),
+        Err(obstacle) => obstacle,
+    }
 }
 
-/// Covers what a person decides on, but not the wording. No other EtcdRestore has the same.
-fn hash(restore: &EtcdRestore, plan: &RestorePlan) -> String {
+fn plan(situation: &Situation<'_>) -> Result<RestorePlan, Proposal> {
+    let mut rows = old_members(situation.machines)?;
+    check_quorum(situation)?;
+    let machines = situation.machines.iter();
+    let fit = Vec::from_iter(machines.filter(|machine| !situation.lost.contains(&machine.name)));
+    let (founder, mut plan) = match situation.source {
+        Source::Newest(backup) => of_newest(situation, &fit, backup)?,
+        Source::Backup(backup) => {
+            let plan = of_backup(backup, loss::since(backup));
+            (any_founder(situation.listed, &fit)?, plan)
+        }
+    };
+    let before = rows.iter().position(|row| row.name == founder.name);
+    let before = before.map(|index| rows.remove(index));
+    let role = if founder.has_started && founder.own().is_some() {
+        RestoreRole::Founder
+    } else {
+        RestoreRole::NewFounder
+    };
+    let first = RestoreMachine {
+        name: founder.name.clone(),
+        address: founder.address.clone(),
+        member: before.and_then(|row| row.member),
+        role,
+    };
+    plan.machines = [vec![first], rows].concat();
+    situation.cluster_id.clone_into(&mut plan.old_cluster_id);
+    plan.expected_outage = Some(OUTAGE.to_owned());
+    plan.hash = hash(situation.uid, &plan);
+    Ok(plan)
+}
+
+/// What every restore interrupts.
+pub const OUTAGE: &str = "The API is down until the new cluster runs. Pods keep running.";
+
+/// The founder and the source with the newest data. Revisions can be compared across restores, because each one raises them.
+fn of_newest<'a>(
+    situation: &Situation<'_>,
+    fit: &[&'a Seen],
+    newest: &NewestBackup,
+) -> Result<(&'a Seen, RestorePlan), Proposal> {
+    let survivor = best_survivor(fit)?;
+    if let NewestBackup::Found(backup) = newest
+        && survivor.is_none_or(|(_, revision)| revision < backup.revision)
+    {
+        let survivor = survivor.map(|(machine, revision)| (machine.name.as_str(), revision));
+        let loss = loss::of_newer_backup(backup, survivor, situation.seen_revision);
+        return Ok((any_founder(situation.listed, fit)?, of_backup(backup, loss)));
+    }
+    let Some((founder, revision)) = survivor else {
+        return Err(Proposal::Blocked(loss::without_source(newest)));
+    };
+    let plan = RestorePlan {
+        source: founder.name.clone(),
+        revision,
+        expected_loss: loss::of_survivor(&founder.name, revision, situation.seen_revision, newest),
+        ..RestorePlan::default()
+    };
+    Ok((founder, plan))
+}
+
+fn of_backup(backup: &Backup, expected_loss: String) -> RestorePlan {
+    RestorePlan {
+        source: backup.name.clone(),
+        source_time: Some(rfc3339(backup.time)),
+        revision: backup.revision,
+        expected_loss,
+        ..RestorePlan::default()
+    }
+}
+
+/// Covers what a person decides on, but not the wording. No other restore has the same.
+fn hash(uid: &str, plan: &RestorePlan) -> String {
     let decided = (
         &plan.old_cluster_id,
         &plan.source,
         plan.revision,
         &plan.machines,
     );
-    let text = serde_json::json!([restore.uid(), decided]).to_string();
+    let text = serde_json::json!([uid, decided]).to_string();
     sha256_hex(text).chars().take(16).collect()
-}
-
-fn check_names(lost: &[String], machines: &[Seen]) -> Result<(), Proposal> {
-    let known: Vec<&str> = machines.iter().map(|machine| &*machine.name).collect();
-    match lost.iter().find(|name| !known.contains(&name.as_str())) {
-        None => Ok(()),
-        Some(name) => Err(Proposal::Blocked(format!(
-            "spec.lostMachines has {name:?}, which is no machine of the cluster; use one of {}",
-            known.join(", ")
-        ))),
-    }
 }
 
 /// Every machine that may have data of the old cluster. Its agent stops it, or it is off.
@@ -227,18 +267,15 @@ pub const WOULD_SPLIT: &str = "etcd has a quorum, and is only unreachable from t
     repair the route or the firewall between the seed and the machines";
 
 /// The status may be some seconds old, so a member also has to listen now.
-fn check_quorum(cluster: &EtcdCluster, machines: &[Seen], source: &Source) -> Result<(), Proposal> {
-    let conditions = cluster
-        .status
-        .as_ref()
-        .map_or(&[][..], |status| &status.conditions);
-    let listening = machines.iter().filter(|machine| machine.runs_etcd).count();
-    let voters = ledger::founded(Some(cluster)).map_or(0, |of| ledger::voters(of).count());
-    if !is_true(conditions, QUORUM_HEALTHY) || listening == 0 {
+fn check_quorum(situation: &Situation<'_>) -> Result<(), Proposal> {
+    let machines = situation.machines.iter();
+    let listening = machines.filter(|machine| machine.runs_etcd).count();
+    let Some(voters) = situation.voters_with_quorum.filter(|_| listening > 0) else {
         return Ok(());
-    } else if listening < quorum(voters) {
+    };
+    if listening < quorum(voters) {
         return Err(Proposal::Blocked(WOULD_SPLIT.to_owned()));
-    } else if !matches!(source, Source::Survivors) {
+    } else if matches!(situation.source, Source::Backup(_)) {
         return Ok(());
     }
     Err(Proposal::Blocked(
@@ -248,8 +285,8 @@ fn check_quorum(cluster: &EtcdCluster, machines: &[Seen], source: &Source) -> Re
     ))
 }
 
-/// The survivor with the highest revision. The data of every other one is a prefix of its own.
-fn newest<'a>(fit: &[&'a Seen]) -> Result<(&'a Seen, i64), Proposal> {
+/// The survivor with the highest revision. The data of every other one is a prefix of its own. `None`: nobody has survived.
+fn best_survivor<'a>(fit: &[&'a Seen]) -> Result<Option<(&'a Seen, i64)>, Proposal> {
     let survivors = fit.iter().filter(|machine| machine.has_started);
     let survivors = survivors.filter_map(|machine| Some((*machine, machine.own()?)));
     let survivors: Vec<(&Seen, &RestoreReport)> = survivors.collect();
@@ -267,16 +304,13 @@ fn newest<'a>(fit: &[&'a Seen]) -> Result<(&'a Seen, i64), Proposal> {
     let usable = survivors.iter();
     let usable =
         usable.filter_map(|(machine, report)| Some((*machine, report.inspected.clone()?.ok()?)));
-    if let Some(newest) = usable.min_by_key(|(_, revision)| Reverse(*revision)) {
-        return Ok(newest);
+    let best = usable.min_by_key(|(_, revision)| Reverse(*revision));
+    if best.is_some() || survivors.is_empty() {
+        return Ok(best);
     }
+    // Data that cannot be read now, as on a full disk, may be newer than every backup.
     let instead =
         "bring a machine back with its disk, or restore a backup (seedbed restore --backup latest)";
-    if survivors.is_empty() {
-        return Err(Proposal::Blocked(format!(
-            "no member's machine answers; {instead}"
-        )));
-    }
     let failure = |(machine, report): &(&Seen, &RestoreReport)| {
         Some(format!(
             "{}: {}",
@@ -295,8 +329,7 @@ fn newest<'a>(fit: &[&'a Seen]) -> Result<(&'a Seen, i64), Proposal> {
 }
 
 /// A machine that runs, or else a spare, or else one that has to be reinstalled.
-fn any_founder<'a>(cluster: &EtcdCluster, fit: &[&'a Seen]) -> Result<&'a Seen, Proposal> {
-    let inventory = &cluster.spec.machines;
+fn any_founder<'a>(inventory: &[Machine], fit: &[&'a Seen]) -> Result<&'a Seen, Proposal> {
     let is_listed = |seen: &&&Seen| {
         let mut listed = inventory.iter();
         listed.any(|one| one.name == seen.name && one.address == seen.address)
@@ -311,87 +344,5 @@ fn any_founder<'a>(cluster: &EtcdCluster, fit: &[&'a Seen]) -> Result<&'a Seen, 
     found.ok_or_else(|| Proposal::Blocked(none.to_owned()))
 }
 
-fn of_survivor(machine: &str, revision: i64, seen: Option<i64>) -> RestorePlan {
-    let expected_loss = match seen.filter(|seen| *seen > revision) {
-        Some(seen) => format!(
-            "at least {} revisions: {machine} had fallen behind, and a backup may be newer",
-            seen - revision
-        ),
-        None => {
-            format!("only writes that had not reached {machine}, usually those of the last 100 ms")
-        }
-    };
-    RestorePlan {
-        source: machine.to_owned(),
-        revision,
-        expected_loss,
-        ..RestorePlan::default()
-    }
-}
-
-fn of_backup(name: String, time: Timestamp, revision: i64) -> RestorePlan {
-    let time = rfc3339(time);
-    RestorePlan {
-        source: name,
-        expected_loss: format!("everything that was written after {time}"),
-        source_time: Some(time),
-        revision,
-        ..RestorePlan::default()
-    }
-}
-
 #[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-    use crate::etcd_cluster::plan::restored::refounded;
-    use crate::minimal;
-
-    #[test]
-    fn a_survivor_that_joined_after_the_ledger_was_saved_founds_the_cluster() {
-        let slot = json!({"machine": "cp-1", "generation": 0, "started": true, "peerURL": "https://198.18.0.11:2380"});
-        let ledger = json!({"founding": {"token": "t", "members": []}, "slots": [slot]});
-        let cluster = minimal::etcd_cluster(json!({"status": {"ledger": ledger}}));
-        let spec = json!({"clusterRef": {"kind": "EtcdCluster", "name": "prod"}, "source": {"survivors": {}}});
-        let restore = EtcdRestore::new("rescue", serde_json::from_value(spec).unwrap());
-        let survivor = Seen {
-            name: "cp-1".to_owned(),
-            address: "198.18.0.11".to_owned(),
-            member: Some("cp-1".to_owned()),
-            has_started: true,
-            runs_etcd: true,
-            is_on: true,
-            report: Ok(RestoreReport {
-                member: Some("cp-1_4".to_owned()),
-                inspected: Some(Ok(7)),
-                ..RestoreReport::default()
-            }),
-        };
-        let machines = [survivor.with_later_member(&restore, &cluster)];
-        let Proposal::Plan(plan) = propose(
-            &restore,
-            &cluster,
-            &machines,
-            &BTreeSet::new(),
-            Source::Survivors,
-        ) else {
-            panic!("there is no plan");
-        };
-        let ids = (ClusterId(1), MemberId(2));
-        let status = refounded(
-            &cluster,
-            &plan,
-            founder(&plan).unwrap(),
-            ids,
-            String::new(),
-            Timestamp::UNIX_EPOCH,
-        );
-        let ledger = status.ledger.unwrap();
-        assert_eq!(ledger.slots[0].name.as_deref(), Some("cp-1_4"));
-        assert!(
-            ledger.last_generation > Some(1000),
-            "later members may have had other names"
-        );
-    }
-}
+mod tests;

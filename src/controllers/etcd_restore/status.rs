@@ -6,10 +6,12 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 use seedbed_clients::kube_ext::events::EventSpec;
 use seedbed_core::conditions::{Conditions, READY, RECONCILING, Reason, STALLED};
-use seedbed_core::crd::{EtcdRestore, EtcdRestoreStatus, RestorePhase, RestorePlan, RestoreRole};
+use seedbed_core::crd::{
+    EtcdRestore, EtcdRestoreStatus, RestorePhase, RestorePlan, RestoreRecovery, RestoreRole,
+};
 use seedbed_core::objects::names::ANNOTATION_APPROVE;
 
-use super::{FAILED, WAITING, WORKING};
+use super::{FAILED, WAITING, WORKING, recovery};
 use crate::context::Context;
 use crate::error::Error;
 use crate::write_status::{Fence, write_status};
@@ -25,8 +27,18 @@ pub enum Progress {
     Prepared(Option<String>),
     /// What a person has to do, and when to look again.
     Held(String, Duration),
-    Completed,
-    /// It has completed earlier.
+    /// The new cluster answers.
+    Replaced,
+    Recovering {
+        recovery: RestoreRecovery,
+        awaited: String,
+    },
+    Completed {
+        recovery: RestoreRecovery,
+        to_do: Vec<String>,
+        pause: Duration,
+    },
+    /// It has completed, and its status stays as it is.
     Watching(Duration),
 }
 
@@ -40,14 +52,14 @@ pub async fn write(
         Progress::Watching(pause) => return Ok(pause),
         // Its cluster may be gone by now, which is no fault of the restore.
         Progress::Held(..) if restore.phase() == RestorePhase::Completed => return Ok(FAILED),
-        Progress::Held(_, pause) => pause,
-        Progress::Proposed(_) => WAITING,
+        Progress::Held(_, pause) | Progress::Completed { pause, .. } => pause,
+        Progress::Proposed(_) | Progress::Recovering { .. } => WAITING,
         Progress::Approved(_) | Progress::Prepared(_) => Duration::ZERO,
-        Progress::Inspecting | Progress::Working(_) | Progress::Completed => WORKING,
+        Progress::Inspecting | Progress::Working(_) | Progress::Replaced => WORKING,
     };
     let said = status(restore, progress, context.clock.now());
     // An approval that was withdrawn meanwhile must not count.
-    let fence = if restore.phase().is_under_way() {
+    let fence = if restore.phase().has_begun() {
         Fence::Uid
     } else {
         Fence::ResourceVersion
@@ -56,8 +68,24 @@ pub async fn write(
     Ok(pause)
 }
 
+/// The status of the EtcdRestore that `seedbed restore -f` leaves behind, so that the operator stops old members that come back.
+pub fn of_finished_rescue(
+    restore: &EtcdRestore,
+    plan: &RestorePlan,
+    now: Timestamp,
+) -> EtcdRestoreStatus {
+    let rows = plan.machines.iter();
+    let off = rows.filter(|row| row.role == RestoreRole::Off);
+    let off = Vec::from_iter(off.map(|row| row.name.as_str()));
+    EtcdRestoreStatus {
+        plan: Some(plan.clone()),
+        to_do: recovery::to_do(&off, &RestoreRecovery::default()),
+        ..status(restore, Progress::Watching(Duration::ZERO), now).0
+    }
+}
+
 /// The new status, and events about what has changed.
-pub fn status(
+fn status(
     restore: &EtcdRestore,
     progress: Progress,
     now: Timestamp,
@@ -66,7 +94,7 @@ pub fn status(
     let mut conditions = Conditions::unknown(&[READY, RECONCILING, STALLED]);
     conditions.set(RECONCILING, false, Reason::Idle, "");
     conditions.set(STALLED, false, Reason::NotStalled, "");
-    match advance(restore, &mut status, progress) {
+    match advance(restore, &mut status, progress, now) {
         Some((Reason::Restoring, text)) => {
             conditions.set(RECONCILING, true, Reason::Restoring, text)
         }
@@ -85,10 +113,10 @@ fn advance(
     restore: &EtcdRestore,
     status: &mut EtcdRestoreStatus,
     progress: Progress,
+    now: Timestamp,
 ) -> Option<(Reason, String)> {
-    let (phase, working) = (restore.phase(), |text: &str| {
-        Some((Reason::Restoring, text.to_owned()))
-    });
+    let phase = restore.phase();
+    let working = |text: &str| Some((Reason::Restoring, text.to_owned()));
     let (phase, said) = match progress {
         Progress::Inspecting => (
             RestorePhase::Planning,
@@ -97,8 +125,8 @@ fn advance(
         Progress::Proposed(plan) => {
             let (namespace, name) = (restore.namespace().unwrap_or_default(), restore.name_any());
             let command = format!(
-                "read status.plan, then approve it: kubectl -n {namespace} annotate etcdrestores.seedbed.dev {name} \
-                 {ANNOTATION_APPROVE}={} --overwrite",
+                "read status.plan, then approve it, which takes the API down: kubectl -n {namespace} annotate \
+                 etcdrestores.seedbed.dev {name} {ANNOTATION_APPROVE}={} --overwrite",
                 plan.hash
             );
             status.plan = Some(plan);
@@ -116,38 +144,27 @@ fn advance(
             status.to_do.extend(note);
             (RestorePhase::Replacing, working("stopping the old cluster"))
         }
-        Progress::Held(why, _) if phase.is_under_way() => (phase, Some((Reason::RestoreHeld, why))),
+        Progress::Held(why, _) if phase.has_begun() => (phase, Some((Reason::RestoreHeld, why))),
         Progress::Held(why, _) => (RestorePhase::Blocked, Some((Reason::RestoreHeld, why))),
-        Progress::Completed | Progress::Watching(_) => {
-            status.to_do.extend(status.plan.iter().flat_map(to_do));
+        Progress::Replaced => {
+            let notes = std::mem::take(&mut status.to_do);
+            let plan = status.plan.as_ref();
+            status.recovery = plan.map(|plan| recovery::begin(plan, notes, now));
+            (RestorePhase::Recovering, working("the new cluster runs"))
+        }
+        Progress::Recovering { recovery, awaited } => {
+            status.recovery = Some(recovery);
+            (phase, working(&format!("waiting for {awaited}")))
+        }
+        Progress::Completed {
+            recovery, to_do, ..
+        } => {
+            status.recovery = Some(recovery);
+            status.to_do = to_do;
             (RestorePhase::Completed, None)
         }
+        Progress::Watching(_) => (RestorePhase::Completed, None),
     };
     status.phase = Some(phase);
     said
-}
-
-fn to_do(plan: &RestorePlan) -> Vec<String> {
-    let off = plan
-        .machines
-        .iter()
-        .filter(|machine| machine.role == RestoreRole::Off);
-    let off: Vec<&str> = off.map(|machine| machine.name.as_str()).collect();
-    let lost = (!off.is_empty()).then(|| {
-        format!(
-            "Reinstall or replace {}, or turn them on again one at a time. Keep this EtcdRestore until then: it stops old \
-             members that come back.",
-            off.join(", ")
-        )
-    });
-    let after_backup = [
-        "Restart the kubelet on every worker. It may run pods that the cluster no longer knows, or have lost its Node.",
-        "Check volumes, load balancers and credentials that were created, deleted or revoked after the backup.",
-        "Create bootstrap tokens of your own again. Seedbed has deleted all, and creates those of NodePools.",
-    ];
-    let after_backup = after_backup.iter().filter(|_| plan.source_time.is_some());
-    let aside = "Once you are sure of the result, delete the old data: member.* in etcd's data directory on each machine.";
-    lost.into_iter()
-        .chain(after_backup.chain([&aside]).map(|text| (*text).to_owned()))
-        .collect()
 }

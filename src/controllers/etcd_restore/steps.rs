@@ -63,7 +63,8 @@ pub fn next(facts: &Facts<'_>) -> Step {
         return step.unwrap_or(Step::Record);
     }
     let has_started = facts.own().is_some_and(|report| report.is_started);
-    if facts.is_held && (is_new || has_started) {
+    // Until the new cluster answers, the EtcdCluster would report a lost quorum. A new founder needs it for its machine config.
+    if facts.is_held && (is_new || (has_started && facts.serves)) {
         return Step::Release;
     }
     if has_started {

@@ -40,7 +40,7 @@ pub use self::act::forget_oldest;
 use self::memory::Context;
 pub(crate) use self::migration::let_go;
 use self::observe::Observed;
-pub(crate) use self::plan::rollout::address as node_address;
+pub(crate) use self::plan::rollout::{address as node_address, claimed_address};
 #[cfg(test)]
 pub use self::plan::{addresses_counted, room_after};
 use self::progress::{Attempt, Progress};

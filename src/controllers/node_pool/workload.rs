@@ -7,13 +7,11 @@ use std::time::Duration;
 use futures::{StreamExt as _, stream};
 use jiff::Timestamp;
 use kube::Client;
-use seedbed_clients::dialer::Server;
 use seedbed_clients::kube_ext::call::CallError;
+use seedbed_clients::workload;
 use seedbed_clients::workload::client::CALL_DEADLINE;
-use seedbed_clients::workload::{self, Readiness};
-use seedbed_core::domain::{ControlPlane, NodePool, Workers, show};
+use seedbed_core::domain::{ControlPlane, Machine, NodePool, Workers, show};
 use seedbed_core::objects::names;
-use seedbed_core::pki::inventory::OperatorIdentity;
 use seedbed_core::pki::state::FoundCa;
 use seedbed_core::pki::{Authority, Ca};
 use seedbed_core::tokens::PoolTokens;
@@ -24,6 +22,7 @@ use super::memory::Context;
 use super::observe::{self, Observed};
 use super::workers;
 use super::workload_view::{WorkloadView, asked_names, live_tokens, token_labels};
+use crate::api_servers;
 use crate::error::{Error, Stop};
 use crate::fair_limit::Permit;
 
@@ -53,44 +52,15 @@ async fn reach(
     ca: &Authority,
     context: &Context<'_>,
 ) -> Result<Client, Stop<String>> {
-    let identity = match ca.pair() {
-        Some(ca) => context.workload_identity(uid, &ca).await?,
-        None => {
-            let (object, name) = (&*observed.object, &control_plane.name);
-            let signed = context.signed_pair(object, name, OperatorIdentity::WorkloadAdmin);
-            Arc::new(signed.await?)
-        }
-    };
-    let mut why = "no machine serves".to_owned();
-    for machine in &control_plane.machines {
-        let (endpoint, fence) = (machine.api_endpoint(), context.leadership.fence());
-        let server = Server {
-            at: &endpoint,
-            name: None,
-            ca_pem: &ca.certificate_pem,
-            identity: &identity,
-            namespace: &control_plane.namespace,
-        };
-        why = match context.dialer().readiness(&server, false, fence).await {
-            Ok(Some((Readiness::Ready, client))) => {
-                let now = context.clock.monotonic();
-                context
-                    .workloads
-                    .connected(uid, &ca.certificate_pem, &client, now);
-                return Ok(client);
-            }
-            Ok(Some((Readiness::NotReady(text) | Readiness::Unreachable(text), _))) => {
-                let text = text.lines().next().unwrap_or_default();
-                format!("the API server at {endpoint} is not ready: {text}")
-            }
-            Ok(Some((Readiness::OtherCluster, _))) => {
-                format!("the API server at {endpoint} is one of another cluster")
-            }
-            Ok(None) => format!("nothing listens at {endpoint}"),
-            Err(error) => error.to_string(),
-        };
-    }
-    Err(Stop::At(why))
+    let endpoints = Vec::from_iter(control_plane.machines.iter().map(Machine::api_endpoint));
+    let name = &control_plane.name;
+    let client = api_servers::first_ready(&*observed.object, name, uid, ca, &endpoints, context);
+    let client = client.await?;
+    let now = context.clock.monotonic();
+    context
+        .workloads
+        .connected(uid, &ca.certificate_pem, &client, now);
+    Ok(client)
 }
 
 /// A client for the workload cluster, where the RBAC objects for joining machines are in place. The inner error is for people.

@@ -75,12 +75,17 @@ fn an_addon_of_the_user_drops_none_of_the_preset_unless_it_has_its_name() {
 }
 
 #[test]
-fn a_recipient_is_enough_for_backups() {
-    assert!(read(&json!({})).backup.is_none());
-    let backup = |fields| read(&json!({"backup": fields})).backup.unwrap();
-    assert!(backup(json!({"recipients": ["age1"]})).machines.is_some());
-    let on_volume = backup(json!({"recipients": ["age1"], "volume": {}}));
-    assert!(on_volume.machines.is_none());
+fn a_cluster_with_agents_has_backups_unless_they_are_disabled() {
+    let backups = |fields| read(&fields).backups();
+    assert!(backups(json!({})).unwrap().machines.is_some());
+    let with_recipient = backups(json!({"backup": {"recipients": ["age1"]}}));
+    assert!(with_recipient.unwrap().machines.is_some());
+    let on_volume = backups(json!({"backup": {"volume": {}}}));
+    assert!(on_volume.unwrap().machines.is_none());
+    assert_eq!(backups(json!({"backup": {"disabled": true}})), None);
+    assert_eq!(backups(json!({"agent": {"enabled": false}})), None);
+    let shared = json!({"etcd": {"clusterRef": {"name": "shared"}}});
+    assert_eq!(backups(shared), None);
 }
 
 #[test]

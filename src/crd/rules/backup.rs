@@ -4,26 +4,11 @@ use kube::core::Rule;
 
 use super::rule;
 
-pub(super) const ONE_STORE: &str = "exactly one of machines, s3 and volume must be given; keep one";
-
-/// The spec checks that there is one, because a preset may supply it.
 pub fn one_store() -> Rule {
     rule(
         "[has(self.machines), has(self.s3), has(self.volume)].filter(given, given).size() <= 1",
-        ONE_STORE,
+        "only one of machines, s3 and volume may be given; keep one",
     )
-}
-
-pub(super) fn has_store(backup: &str) -> String {
-    format!("has({backup}.machines) || has({backup}.s3) || has({backup}.volume)")
-}
-
-pub(crate) fn some_store() -> Rule {
-    rule(
-        format!("!has(self.backup) || {}", has_store("self.backup")),
-        ONE_STORE,
-    )
-    .field_path(".backup")
 }
 
 /// On the list, so that the API server does not repeat an identity that was pasted by mistake.
@@ -36,7 +21,8 @@ pub fn recipients() -> Rule {
 
 pub fn backup_of_stacked_etcd() -> Rule {
     rule(
-        "!has(self.backup) || !has(self.etcd) || (!has(self.etcd.external) && !has(self.etcd.clusterRef))",
+        "!has(self.backup) || (has(self.backup.disabled) && self.backup.disabled) || !has(self.etcd) \
+         || (!has(self.etcd.external) && !has(self.etcd.clusterRef))",
         "backup is only for stacked etcd; remove it, and back up etcd where it runs, for example with spec.backup of its EtcdCluster",
     )
     .field_path(".backup")

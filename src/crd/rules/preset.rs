@@ -63,15 +63,6 @@ pub(crate) fn preset_range_fits() -> Rule {
     )
 }
 
-pub(crate) fn store_or_preset() -> Rule {
-    let store = super::backup::has_store("self.backup");
-    rule(
-        format!("!has(self.backup) || has(self.preset) || {store}"),
-        super::backup::ONE_STORE,
-    )
-    .field_path(".backup")
-}
-
 /// As `agent_keeps_port`, which sees only agents that the user has enabled.
 pub(crate) fn preset_agent_keeps_port() -> Rule {
     let port = |who: &str| {

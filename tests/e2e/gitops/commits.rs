@@ -26,7 +26,7 @@ pub fn argument(repository: &Repository<'_>) -> Result<()> {
     })
 }
 
-/// As `docs/gitops.md` shows them. The identity is a Secret that SOPS would bring.
+/// As `docs/gitops.md` shows them. The cluster has no recipients, so the restore needs no identity.
 pub fn backup_and_restore(repository: &Repository<'_>) -> Result<()> {
     let site = repository.site;
     let newest = |before: &Value| {
@@ -35,20 +35,13 @@ pub fn backup_and_restore(repository: &Repository<'_>) -> Result<()> {
                 .filter(|last| !last.is_null() && last != before)
         })
     };
-    let recipients = &site.get("controlplanes.seedbed.dev/seed")?["spec"]["backup"]["recipients"];
-    repository.edit(
-        SERVERS,
-        &json!({"spec": {"backup": {"recipients": recipients, "schedule": "0 0 1 1 *"}}}),
-    )?;
     let first = newest(&Value::Null)?;
     let now = site.run(&format!(
         "{KUBECTL} create configmap before >/dev/null && sleep 1 && date -u +%FT%TZ"
     ))?;
     repository.edit(SERVERS, &json!({"spec": {"backup": {"after": now}}}))?;
     let second = newest(&first)?;
-    site.run(&format!(
-        "{KUBECTL} create configmap after && kubectl -n clusters create secret generic identity --from-file=identity=.config/seedbed/identity.txt"
-    ))?;
+    site.run(&format!("{KUBECTL} create configmap after"))?;
 
     let (file, name) = (
         "clusters/staging/restore.yaml",
@@ -56,8 +49,13 @@ pub fn backup_and_restore(repository: &Repository<'_>) -> Result<()> {
     );
     let restore = json!({
         "apiVersion": "seedbed.dev/v1alpha1", "kind": "EtcdRestore", "metadata": {"name": "restore"},
-        "spec": {"clusterRef": {"kind": "ControlPlane", "name": "cluster"}, "source": {"backup": {"name": second, "identitySecretName": "identity"}}},
+        "spec": {"clusterRef": {"kind": "ControlPlane", "name": "cluster"}, "source": {"backup": {"name": second}}},
     });
+    let kubelet = || {
+        site.server(5)
+            .shell_output("systemctl show -p InvocationID kubelet")
+    };
+    let old_kubelet = kubelet()?;
     repository.add("restore.yaml", &restore)?;
     let hash = repository.awaits(name, "the plan", |found| {
         found["status"]["plan"].get("hash").cloned()
@@ -69,7 +67,19 @@ pub fn backup_and_restore(repository: &Repository<'_>) -> Result<()> {
     repository.awaits(name, "the restore", |found| {
         (found["status"]["phase"] == "Completed").then_some(())
     })?;
-    site.server(5).shell_output("systemctl restart kubelet")?;
+    ensure!(
+        kubelet()? != old_kubelet,
+        "the worker's kubelet has not restarted"
+    );
+    let approved = json!({"metadata": {"annotations": {"seedbed.dev/delete-old-data": "true"}}});
+    repository.edit(file, &approved)?;
+    repository.awaits(name, "the old data to go", |found| {
+        found["status"]["recovery"]["oldDataOn"]
+            .is_null()
+            .then_some(())
+    })?;
+    site.server(1)
+        .shell_output("! ls -d /var/lib/etcd/member.*")?;
     repository.is_healthy()?;
     site.run(&format!(
         "{KUBECTL} get configmap before && ! {KUBECTL} get configmap after"

@@ -74,6 +74,7 @@ pub fn take(world: &mut World, name: &str, body: &[u8]) -> Response {
             (machine.data_of, machine.keeps_data_of) = (None, Some(order.member));
             "stops etcd, and moves its data aside"
         }
+        RestoreTask::Discard => "deletes its old etcd data",
         RestoreTask::Start => {
             machine.etcd_fault = None;
             let staged = own.staged.as_ref().expect("only staged data starts");

@@ -3,7 +3,7 @@
 //! ```text
 //! member/               what etcd runs on
 //! restore/member/       the data of the new cluster, until it takes that place
-//! member.<time>.<pid>/  earlier data, which is never deleted
+//! member.<time>.<pid>/  earlier data, until a person has it deleted
 //! ```
 
 use std::fs::{self, File};
@@ -78,6 +78,7 @@ pub(super) fn carry_out(
         (RestoreTask::Stop, _) => without_pods(&|| data.move_aside()),
         (RestoreTask::Start, Some(staging)) => without_pods(&|| data.replace(staging)),
         (RestoreTask::Start, None) => Err(io::Error::other("nothing is staged")),
+        (RestoreTask::Discard, _) => data.delete_old().map(|()| None),
     };
     // The next task takes it from the image of its time.
     let _ = fs::remove_file(&program);
@@ -158,6 +159,21 @@ impl Data<'_> {
         let aside = self.folder.join(format!("member.{time}.{process}"));
         disk::unless_missing(fs::rename(self.folder.join("member"), &aside))?;
         disk::settle([aside.as_path()])
+    }
+
+    /// Deletes all that has such a name.
+    pub(super) fn delete_old(&self) -> io::Result<()> {
+        for entry in fs::read_dir(self.folder)? {
+            let entry = entry?;
+            let name = entry.file_name();
+            let name = name.to_string_lossy();
+            let numbers = name.strip_prefix("member.").and_then(|rest| rest.split_once('.'));
+            let is_number = |text: &str| text.parse::<u64>().is_ok();
+            if numbers.is_some_and(|(time, process)| is_number(time) && is_number(process)) {
+                fs::remove_dir_all(entry.path())?;
+            }
+        }
+        Ok(())
     }
 
     fn stage_from(&self, staging: &Staging, source: &Path) -> io::Result<i64> {

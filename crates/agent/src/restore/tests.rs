@@ -158,5 +158,11 @@ fn the_newest_data_takes_over_and_the_old_is_kept_whichever_call_fails() {
             "{calls}"
         );
         assert_eq!(fs::read(&guard_note).unwrap(), b"");
+
+        fs::create_dir(data.join("member.mine")).unwrap();
+        at.delete_old().unwrap();
+        let left = fs::read_dir(&data).unwrap().flatten();
+        let left = BTreeSet::from_iter(left.map(|entry| entry.file_name()));
+        assert_eq!(Vec::from_iter(left), ["member", "member.mine"]);
     }
 }

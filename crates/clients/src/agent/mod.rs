@@ -151,6 +151,12 @@ impl AgentClient {
         sent.await.map(drop)
     }
 
+    /// Restarts the kubelet of this `machine`.
+    pub async fn restart_kubelet(&self, machine: &str) -> Result<(), AgentError> {
+        let sent = self.call(Method::POST, node::RESTART_ROUTE, machine.into());
+        sent.await.map(drop)
+    }
+
     /// How far the machine is with stopping.
     pub async fn leave_report(&self) -> Result<LeaveReport, AgentError> {
         serde_json::from_str(&self.get(leave::ROUTE).await?).map_err(AgentError::unreadable)

@@ -128,7 +128,7 @@ pub async fn tidy(
 }
 
 /// `--etcd-prefix` of every control plane that uses a cluster. `owner` is that of a stacked one.
-pub fn prefixes(cluster: &EtcdCluster, owner: Option<&ControlPlane>) -> Vec<String> {
+pub fn prefixes(cluster: Option<&EtcdCluster>, owner: Option<&ControlPlane>) -> Vec<String> {
     let api_server = owner.and_then(|of| of.spec.api_server.as_ref());
     let arguments = api_server
         .into_iter()
@@ -136,7 +136,7 @@ pub fn prefixes(cluster: &EtcdCluster, owner: Option<&ControlPlane>) -> Vec<Stri
     let own =
         arguments.filter(|argument| ArgOwner::ApiServer.flag_name(&argument.name) == "etcd-prefix");
     let own = own.map(|argument| format!("/{}", argument.value.trim_start_matches('/')));
-    let shared = ledger::founded(Some(cluster))
+    let shared = ledger::founded(cluster)
         .into_iter()
         .flat_map(|of| &of.keyspaces);
     let shared = shared.map(|keyspace| keyspace.prefix.clone());

@@ -22,22 +22,28 @@ pub enum Error {
     Snapshot(#[from] SnapshotFault),
     #[error("{what} took longer than {seconds} s; see why the store or the network is slow")]
     Slow { what: &'static str, seconds: u64 },
-    #[error("there is no backup {name} in {location}; seedbed backup list shows what is there")]
+    #[error(
+        "there is no backup {name} in {location}; status.backup.available and seedbed backup list show what is there"
+    )]
     NoSuchBackup { name: String, location: String },
     #[error("there is no backup of this cluster in {0}")]
     Empty(String),
     #[error("backup {0} {1}")]
     Damaged(Name, Damage),
     #[error(
-        "there is no identity of age in it; give the file that age-keygen wrote, with AGE-SECRET-KEY-1 in a line"
+        "there is no identity of age in it; give the file that age-keygen wrote, with AGE-SECRET-KEY-1 in a line, or a private key of SSH"
     )]
     NoIdentity,
+    #[error("this SSH key has a passphrase; give a copy without one: ssh-keygen -p -N '' -f COPY")]
+    LockedSshKey,
+    #[error("backups can only be encrypted for an intact SSH key of type Ed25519 or RSA")]
+    UnsupportedSshKey,
     #[error(
         "none of the identities can decrypt it; give one whose public key was among the recipients"
     )]
     WrongIdentity,
     #[error(
-        "backup {0} is not encrypted to this identity; give one whose public key was in spec.backup.recipients at the time"
+        "backup {0} is not encrypted to this identity; give one whose public key was in spec.backup.recipients at the time, or else the delivery's SSH key"
     )]
     OtherRecipients(Name),
     #[error("it is not as age has encrypted it")]

@@ -8,6 +8,7 @@ use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use k8s_openapi::api::core::v1::Secret;
 use seedbed_core::bounds::Bound;
+pub use seedbed_core::crd::BackupCause as Cause;
 use seedbed_core::domain::{sha256_hex, whole_seconds};
 use seedbed_core::objects::kept;
 use serde::{Deserialize, Serialize};
@@ -104,16 +105,6 @@ impl fmt::Display for File {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
     }
-}
-
-/// Why a backup was taken.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
-pub enum Cause {
-    Schedule,
-    Request,
-    Upgrade,
-    /// It holds the state that a restore was about to replace, so it is never the `latest`.
-    Restore,
 }
 
 /// Size and SHA-256, hexadecimal.

@@ -6,6 +6,7 @@
 mod error;
 mod machines;
 mod manifest;
+mod recipients;
 pub mod retention;
 mod s3;
 mod seal;
@@ -19,7 +20,8 @@ pub use machines::{Replica, Write};
 // For the fuzz target.
 pub use manifest::Manifest;
 pub use manifest::{Cause, File, Name, Origin, Owner};
+pub use recipients::{default_recipients, identities_in, seed_identity};
 pub use s3::{Credentials, SECRET_KEYS};
-pub use seal::{Identities, seal, unseal};
+pub use seal::{Identities, is_classic_recipient, new_identity, seal, unseal};
 pub use store::{Folder, LATEST, Store, within};
 pub use transfer::Content;

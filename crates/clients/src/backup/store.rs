@@ -273,7 +273,8 @@ impl Store {
         self.described(folders).await
     }
 
-    async fn described(
+    /// The same for some of the folders.
+    pub async fn described(
         &self,
         folders: Vec<Folder>,
     ) -> Result<Vec<(Name, Result<Manifest, Damage>)>, Error> {

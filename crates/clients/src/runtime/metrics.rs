@@ -178,7 +178,7 @@ impl Inner {
         );
         registry.register(
             "last_backup_seconds",
-            "Unix time of the newest complete backup in the store, or 0, by EtcdCluster with spec.backup",
+            "Unix time of the newest complete backup in the store, or 0, by EtcdCluster with backups",
             self.last_backup.clone(),
         );
     }
@@ -302,7 +302,7 @@ impl Metrics {
         known.insert(uid.to_owned(), (kind, conditions));
     }
 
-    /// Records the time of the newest backup of the EtcdCluster with this UID. `None`: it has no `spec.backup`.
+    /// Records the time of the newest backup of the EtcdCluster with this UID. `None`: it has no backups.
     pub fn backed_up(
         &self,
         uid: &str,

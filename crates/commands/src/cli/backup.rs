@@ -75,7 +75,7 @@ enum Action {
 
 /// Take a backup, and wait for it.
 ///
-/// The operator puts it into the store. With --output, this command takes it over SSH instead, even without spec.backup, and
+/// The operator puts it into the store. With --output, this command takes it over SSH instead, even if backups are disabled, and
 /// `seedbed restore --backup` reads that directory.
 #[derive(Args)]
 struct Now {
@@ -114,7 +114,7 @@ struct Chosen {
     /// Name of the backup.
     #[arg(long, default_value = LATEST)]
     backup: String,
-    /// File with an identity of age that can decrypt it; "-" reads standard input.
+    /// File with an identity of age, or the delivery's SSH key, that can decrypt it; "-" reads standard input.
     #[arg(short, long, value_name = "FILE")]
     identity: Option<PathBuf>,
     #[command(flatten)]
@@ -187,7 +187,7 @@ async fn open(cluster: &Cluster, args: &StoreArgs, ssh: &Ssh) -> Result<Store, B
             .map_err(|error| reason(&error))?)
     };
     let store = backups::open(
-        etcd.spec.backup.as_ref(),
+        etcd.spec.backups().as_ref(),
         (&namespace, &name),
         &inventory.hosts,
         ssh,
@@ -274,7 +274,7 @@ async fn request(
         .await?;
     let (etcd, _) = etcd_cluster(client, namespace, name).await?;
     let name = etcd.name_any();
-    if etcd.spec.backup.is_none() {
+    if etcd.spec.backups().is_none() {
         return Err(backups::unset(namespace, &name).into());
     } else if let Some(why) = why_idle(&etcd) {
         return Err(format!("the operator takes no backup of {namespace}/{name}: {why}").into());

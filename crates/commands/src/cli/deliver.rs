@@ -1,6 +1,7 @@
 //! `seedbed deliver`: sets up machines that run already, from their Secrets in the seed.
 
 use std::error::Error;
+use std::path::PathBuf;
 use std::rc::Rc;
 
 use clap::Args;
@@ -31,6 +32,15 @@ pub(super) struct Deliver {
     /// Keep setting up and repairing all machines of the namespace, and report on their objects. The chart's delivery runs this.
     #[arg(long, conflicts_with_all = ["name", "check", "again", "ignore", "ask_sudo_password"])]
     watch: bool,
+
+    /// With --watch: the private key that ssh logs in with. It can open the backups of clusters that name no recipients.
+    #[arg(
+        long,
+        value_name = "FILE",
+        default_value = "/ssh/key",
+        requires = "watch"
+    )]
+    ssh_key: PathBuf,
 
     /// Only check the machines.
     #[arg(long)]
@@ -109,6 +119,7 @@ async fn watch(context: &Context, args: Deliver) -> Result<(), Box<dyn Error>> {
         client,
         namespace,
         program: Rc::new(program),
+        ssh_key: &args.ssh_key,
         open_ssh: &|context| args.ssh.open(context),
     };
     Box::pin(watcher.run()).await;

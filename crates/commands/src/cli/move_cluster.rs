@@ -22,7 +22,7 @@ use crate::ops::{Result, backups, stored, told};
 const OPERATOR_IS_OFF: &str =
     "The earlier operator must be off for good: two would work against each other.";
 const FILES: &str = "Manifest whose objects replace the saved ones. The state directory of `seedbed up` needs it. With \
-    --from-backup, its spec.backup names the store. The key of a bucket is in its Secret, or in AWS_ACCESS_KEY_ID and \
+    --from-backup, it says where the backups are. The key of a bucket is in its Secret, or in AWS_ACCESS_KEY_ID and \
     AWS_SECRET_ACCESS_KEY. Can be given several times";
 
 /// Move a cluster to another seed, or save and restore what a seed knows of it.
@@ -76,7 +76,8 @@ pub(super) struct Move {
     #[arg(long, value_name = "BACKUP", group = "way", num_args = 0..=1, default_missing_value = LATEST)]
     from_backup: Option<String>,
 
-    /// File with the identity of age that decrypts the directory or the backup. Default: ~/.config/seedbed/identity.txt.
+    /// File with the identity of age, or the delivery's SSH key, that decrypts the directory or the backup. Default:
+    /// ~/.config/seedbed/identity.txt.
     #[arg(long, value_name = "FILE", requires = "from")]
     identity: Option<PathBuf>,
 

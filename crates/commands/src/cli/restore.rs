@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 use seedbed_core::crd::{RestorePlan, RestoreRole};
 use seedbed_diagnosis::Shell;
+use seedbed_operator::planners::restore::plan::OUTAGE;
 
 use super::args::SiteArgs;
 use super::seed;
@@ -18,12 +19,12 @@ use crate::ops::{Result, argument, restore};
 
 /// Repair a lost quorum, or go back to a backup.
 ///
-/// Shows a plan, and stops nothing until you agree. Without --backup, the surviving member with the newest data becomes the first
-/// member of a new etcd cluster. Old data is moved aside, and machines that still run join again. If you interrupt the command,
+/// Shows a plan, and stops nothing until you agree. Without --backup, a new etcd cluster starts with the newest data: that of a
+/// surviving member, or the newest backup. Old data is moved aside, and machines that still run join again. If you interrupt the command,
 /// run it again: it plans and asks anew until a member has stopped, and goes on after that.
 ///
 /// With --file, for a cluster that manages itself, it needs only SSH, the state directory and your identity. It then also renews
-/// expired certificates, takes the latest backup if no member has survived, and sets up blank servers. Otherwise it uses the
+/// expired certificates, and sets up blank servers. Otherwise it uses the
 /// current kubeconfig, which is that of the seed.
 #[derive(Args)]
 pub(super) struct Restore {
@@ -44,7 +45,7 @@ pub(super) struct Restore {
     backup: Option<String>,
 
     /// File with the age identity that opens the backup and the keys. A seed has it until the restore ends. Default:
-    /// ~/.config/seedbed/identity.txt, with --file.
+    /// the seed's own, or with --file ~/.config/seedbed/identity.txt.
     #[arg(long, value_name = "FILE")]
     identity: Option<PathBuf>,
 
@@ -93,10 +94,6 @@ pub(super) async fn restore(context: &Context, args: Restore, out: &mut impl Wri
         let done = Box::pin(rescue::restore(&site, &request, show)).await?;
         return print(out, &rescued(&site, &done));
     }
-    if args.backup.is_some() != args.identity.is_some() {
-        let message = "with a separate seed, --backup and --identity need each other; for a cluster that manages itself, add -f with its manifest\n";
-        clap::Error::raw(clap::error::ErrorKind::MissingRequiredArgument, message).exit();
-    }
     let Options {
         ignore,
         again,
@@ -110,7 +107,8 @@ pub(super) async fn restore(context: &Context, args: Restore, out: &mut impl Wri
     let request = restore::Request {
         context,
         cluster: name,
-        backup: args.backup.as_deref().zip(args.identity.as_deref()),
+        backup: args.backup.as_deref(),
+        identity: args.identity.as_deref(),
         lost: &args.lost,
         has_agreed: args.yes,
     };
@@ -118,8 +116,7 @@ pub(super) async fn restore(context: &Context, args: Restore, out: &mut impl Wri
     let to_do = Box::pin(restore::restore(client, namespace, &request, show)).await?;
     let to_do: Vec<String> = to_do.iter().map(|text| format!("  - {text}\n")).collect();
     let text = format!(
-        "\netcd of {name} is restored. Its API server starts, and the other machines join one by one:\n\n  \
-         seedbed status {name} -n {namespace}\n\nLeft for you:\n{}\n",
+        "\n{name} is restored.\n\n  seedbed status {name} -n {namespace}\n\nLeft for you:\n{}\n",
         to_do.concat()
     );
     print(out, &text)
@@ -226,7 +223,7 @@ fn described(cluster: &str, plan: &RestorePlan, sets_up: bool) -> String {
     });
     format!(
         "Restore of {cluster}\n\n  Source: {source} (revision {})\n  Lost:   {}\n\n{}\n\
-         The API is down until the new cluster runs. Old data is moved aside, not deleted.",
+         {OUTAGE} Old data is moved aside, not deleted.",
         plan.revision,
         plan.expected_loss,
         rows.collect::<String>()

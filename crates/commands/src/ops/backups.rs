@@ -39,11 +39,11 @@ pub(crate) async fn of_manifest(
     let planes = manifest
         .control_planes
         .iter()
-        .map(|one| (Inventory::of_control_plane(one), &one.spec.backup));
+        .map(|one| (Inventory::of_control_plane(one), one.spec.backups()));
     let clusters = manifest
         .etcd_clusters
         .iter()
-        .map(|one| (Inventory::of_etcd_cluster(one), &one.spec.backup));
+        .map(|one| (Inventory::of_etcd_cluster(one), one.spec.backups()));
     let found = planes
         .chain(clusters)
         .find(|(inventory, _)| inventory.name == name);
@@ -105,7 +105,9 @@ pub(crate) async fn open(
 }
 
 pub(crate) fn unset(namespace: &str, name: &str) -> String {
-    format!("{namespace}/{name} has no spec.backup; docs/backups.md says how to set it")
+    format!(
+        "{namespace}/{name} has no backups: they are disabled, or it has neither agents nor a store; see docs/backups.md"
+    )
 }
 
 /// Reads the backups on a machine without its agent, which would need the keys that are in them.
@@ -172,8 +174,8 @@ pub(crate) async fn member(ssh: &Ssh, host: &Host) -> Result<MemberEndpoint> {
     Ok(MemberEndpoint { client_url })
 }
 
-/// Takes a backup into a directory, from the first healthy member on `hosts`. It is encrypted as those of `spec.backup` are,
-/// or else for the user's own identity.
+/// Takes a backup into a directory, from the first healthy member on `hosts`. It is encrypted for the recipients in
+/// `spec.backup`, or else for the user's own identity.
 pub(crate) async fn take(
     (client, cluster): (&Client, &EtcdCluster),
     (ssh, hosts): (&Ssh, &[Host]),
@@ -193,8 +195,8 @@ pub(crate) async fn take(
         Vec::new(),
     );
     let recipients = match &cluster.spec.backup {
-        Some(spec) => spec.recipients.clone(),
-        None => vec![identity::own(&ssh.context)?.to_string()],
+        Some(spec) if !spec.recipients.is_empty() => spec.recipients.clone(),
+        _ => vec![identity::own(&ssh.context)?.to_string()],
     };
     ssh.connect_all(hosts.iter()).await;
     for host in hosts {

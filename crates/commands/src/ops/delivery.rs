@@ -6,9 +6,11 @@
 
 mod due;
 mod job;
+mod recipient;
 mod schedule;
 
 use std::io;
+use std::path::Path;
 use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
@@ -20,6 +22,7 @@ use tokio::time::sleep;
 
 use self::job::Job;
 use self::schedule::Schedule;
+use super::Result;
 use super::compare::stored;
 use crate::context::Context;
 use crate::deliver::{Program, Ssh};
@@ -34,6 +37,8 @@ pub(crate) struct Watcher<'a> {
     pub namespace: String,
     /// The binary of the operator's image.
     pub program: Rc<Program>,
+    /// The private key with which it logs in.
+    pub ssh_key: &'a Path,
     /// Each job has its own connections, because these remember a login that has failed.
     pub open_ssh: &'a dyn Fn(&Context) -> io::Result<Ssh>,
 }
@@ -48,7 +53,10 @@ impl Watcher<'_> {
         loop {
             let mut round = pin!(async {
                 sleep(ROUND).await;
-                stored::all(&self.client, &self.namespace).await
+                let objects = stored::all(&self.client, &self.namespace).await?;
+                let offered = recipient::offer(&self.client, &objects.etcd_clusters, self.ssh_key);
+                let failure = offered.await.err().map(|error| error.to_string());
+                Result::<_>::Ok((objects, failure))
             });
             let mut ended = Vec::new();
             let read = loop {
@@ -62,12 +70,15 @@ impl Watcher<'_> {
             for (work, outcome) in ended {
                 schedule.ended(&work, outcome, now);
             }
-            let error = read.as_ref().err().map(ToString::to_string);
+            let error = match &read {
+                Ok((_, failure)) => failure.clone(),
+                Err(error) => Some(error.to_string()),
+            };
             if let Some(error) = error.as_ref().filter(|_| error != last_error) {
                 self.context.say(&self.namespace, error);
             }
             last_error = error;
-            let Ok(objects) = read else { continue };
+            let Ok((objects, _)) = read else { continue };
             let due = due::all(&objects, self.context.clock.now());
             for work in schedule.begin(due, AT_ONCE - running.len(), now) {
                 running.push(Box::pin(async move {

@@ -9,12 +9,11 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
-use age::secrecy::ExposeSecret;
 use age::x25519::Identity;
 use clap::builder::{TypedValueParser, ValueParserFactory};
 use clap::error::ErrorKind;
 use clap::{Arg, Command};
-use seedbed_clients::backup::Identities;
+use seedbed_clients::backup::{Identities, new_identity};
 use seedbed_core::bounds::Bound;
 use zeroize::Zeroizing;
 
@@ -100,8 +99,8 @@ pub(crate) fn own(context: &Context) -> Result<Recipient> {
     if let Some(recipient) = existing(context)? {
         return Ok(recipient);
     }
-    let (path, identity) = (own_file(context)?, Identity::generate());
-    let text = Zeroizing::new(format!("{}\n", identity.to_string().expose_secret()));
+    let path = own_file(context)?;
+    let text = new_identity();
     private_folder(&path.with_file_name(""))?;
     write_file(&path, 0o600, text.as_bytes())?;
     context.say(
@@ -111,7 +110,7 @@ pub(crate) fn own(context: &Context) -> Result<Recipient> {
             path.display()
         ),
     );
-    Ok(Recipient(identity.to_public()))
+    Ok(Identities::parse(&text)?.recipient().parse()?)
 }
 
 /// The `given` recipients, or else the user's own.
@@ -123,7 +122,7 @@ pub(crate) fn or_own(context: &Context, given: Vec<Recipient>) -> Result<Vec<Rec
     })
 }
 
-/// Reads a file of `age-keygen`, or else the user's own. `-` is standard input.
+/// Reads a file of `age-keygen` or `ssh-keygen`, or else the user's own. `-` is standard input.
 pub(crate) fn read(context: &Context, given: Option<&Path>) -> Result<Identities> {
     let text = match given {
         Some(path) => text(path)?,
@@ -136,7 +135,8 @@ pub(crate) fn read(context: &Context, given: Option<&Path>) -> Result<Identities
 /// The text of such a file, if it has an identity.
 pub(crate) fn text(path: &Path) -> Result<Zeroizing<String>> {
     // Somebody may give the identity in place of its file.
-    let name = Some(input::name(path)).filter(|name| !name.contains("AGE-SECRET-KEY-"));
+    let name = Some(input::name(path))
+        .filter(|name| !name.contains("AGE-SECRET-KEY-") && !name.contains("PRIVATE KEY-----"));
     let name = name.ok_or("give the name of a file with the identity, not the identity itself")?;
     let text = input::read(path, Bound::ManifestBytes);
     let text = Zeroizing::new(text.map_err(|error| format!("{name} cannot be read: {error}"))?);

@@ -1,8 +1,8 @@
 //! Brings back a cluster that manages itself, with nothing but SSH and its keys.
 //!
 //! The command gets one API server running, and the cluster's own operator does the rest. `survey` asks the machines, and
-//! `outage` passes that to the diagnosis. `renew` replaces expired certificates. `etcd` founds etcd anew with the operator's planner and
-//! the `agents`, from a survivor or a backup, on a machine that `founder` may have to set up. `hand_over` then tells
+//! `outage` passes that to the diagnosis. `renew` replaces expired certificates. `plan` chooses a survivor or a
+//! backup, and `etcd` founds etcd anew from that with the `agents`, on a machine that `founder` may have to set up. `hand_over` then tells
 //! the operator, and `nodes` the rest of Kubernetes. `approval` asks a person, and the `journal` has what they have agreed to.
 //! `running` keeps an old manifest or backup from taking machines back.
 
@@ -14,6 +14,7 @@ mod hand_over;
 mod journal;
 mod nodes;
 pub(crate) mod outage;
+mod plan;
 mod renew;
 mod running;
 mod survey;
@@ -332,23 +333,21 @@ impl<'a> Rescue<'a> {
             (None | Some(Cause::NoApi), None) if !journal.renewed.is_empty() => return Ok(None),
             (_, None) => return Err(self.refusal(outage).await.into()),
         };
-        let source = match backup {
-            Some(_) if self.keys.is_behind => {
-                return Err(format!(
-                    "nothing was restored: a rotation has begun, and its new keys are neither in {} nor in a backup. Restore \
-                     without --backup first, or save them: {}",
-                    self.keys.source,
-                    Shell::without_api(&self.site.flags).refresh().unwrap_or_default()
-                )
-                .into());
-            }
-            Some(backup) => {
-                let found = Source::find(self.site, Some(&self.keys), backup).await?;
-                Some(self.source.get_or_init(|| found))
-            }
-            None => None,
-        };
-        etcd::plan(self, source).await.map(Some)
+        Box::pin(plan::plan(self, backup)).await.map(Some)
+    }
+
+    /// Opens a backup that is to be restored, and reads it to its end.
+    async fn find_backup(&self, wanted: &str) -> Result<Source> {
+        if self.keys.is_behind {
+            return Err(format!(
+                "nothing was restored: a rotation has begun, and its new keys are neither in {} nor in a backup. Restore \
+                 without --backup first, or save them: {}",
+                self.keys.source,
+                Shell::without_api(&self.site.flags).refresh().unwrap_or_default()
+            )
+            .into());
+        }
+        Source::find(self.site, Some(&self.keys), wanted).await
     }
 
     /// The backup of a plan. `None`: it has a survivor.

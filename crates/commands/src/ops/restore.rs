@@ -26,8 +26,10 @@ pub(crate) struct Request<'a> {
     pub context: &'a Context,
     /// A ControlPlane, or else an EtcdCluster.
     pub cluster: &'a str,
-    /// Its name, and the file with its identity.
-    pub backup: Option<(&'a str, &'a Path)>,
+    /// Its name. `None`: the newest data.
+    pub backup: Option<&'a str>,
+    /// The file that opens a backup. `None`: the seed's own identity does.
+    pub identity: Option<&'a Path>,
     pub lost: &'a [String],
     pub has_agreed: bool,
 }
@@ -47,8 +49,15 @@ pub(crate) async fn restore(
         .items
         .iter()
         .filter(|one| one.spec.cluster_ref.name == request.cluster);
-    let name = if let Some(begun) = own.clone().find(|one| one.phase().is_under_way()) {
-        let text = resume(begun, request.backup.map(|(name, _)| name))?;
+    // One that never recovers must not keep the user from another backup.
+    let is_followed = |one: &&EtcdRestore| {
+        one.phase().is_under_way()
+            || (one.phase() == RestorePhase::Recovering
+                && request.backup.is_none()
+                && request.lost.is_empty())
+    };
+    let name = if let Some(begun) = own.clone().find(is_followed) {
+        let text = resume(begun, request.backup)?;
         request.context.say(request.cluster, &text);
         begun.name_any()
     } else {
@@ -100,10 +109,7 @@ fn resume(begun: &EtcdRestore, backup: Option<&str>) -> Result<String, String> {
 
 /// Whether this command has made it, with a Secret for the identity.
 fn has_own_identity(restore: &EtcdRestore) -> bool {
-    let backup = restore.spec.source.backup.as_ref();
-    backup.is_some_and(|backup| {
-        backup.identity_secret_name == format!("{}.identity", restore.name_any())
-    })
+    restore.spec.source.identity_secret_name() == Some(&format!("{}.identity", restore.name_any()))
 }
 
 /// Deletes a restore that has not begun, and its identity.
@@ -113,9 +119,7 @@ async fn withdraw(client: &Client, namespace: &str, name: &str) -> Result<(), St
         Api::<Secret>::namespaced(client.clone(), namespace),
     );
     let withdrawn = async {
-        let is_open = |one: &EtcdRestore| {
-            !one.phase().is_under_way() && one.phase() != RestorePhase::Completed
-        };
+        let is_open = |one: &EtcdRestore| !one.phase().has_begun();
         if get_opt(&api, name).await?.filter(is_open).is_none() {
             return Ok(());
         }
@@ -163,16 +167,14 @@ async fn create(request: &Request<'_>, client: &Client, namespace: &str) -> Resu
         Owner::ControlPlane(_) => RestoredKind::ControlPlane,
         Owner::EtcdCluster(_) => RestoredKind::EtcdCluster,
     };
-    let identity = request
-        .backup
-        .map(|(_, file)| identity::text(file))
-        .transpose()?;
+    let identity = request.identity.map(identity::text).transpose()?;
     let now = request.context.clock.now().strftime("%Y%m%d-%H%M%S");
     let name = format!("{}-{now}", request.cluster);
     let secret_name = format!("{name}.identity");
-    let backup = request.backup.map(|(name, _)| RestoredBackup {
+    let identity_secret_name = identity.as_ref().map(|_| secret_name.clone());
+    let backup = request.backup.map(|name| RestoredBackup {
         name: name.to_owned(),
-        identity_secret_name: secret_name.clone(),
+        identity_secret_name: identity_secret_name.clone(),
     });
     let spec = EtcdRestoreSpec {
         cluster_ref: RestoredCluster {
@@ -180,7 +182,9 @@ async fn create(request: &Request<'_>, client: &Client, namespace: &str) -> Resu
             name: request.cluster.to_owned(),
         },
         source: RestoreSource {
-            survivors: backup.is_none().then_some(Survivors {}),
+            survivors: backup.is_none().then_some(Survivors {
+                identity_secret_name,
+            }),
             backup,
         },
         lost_machines: request.lost.to_vec(),

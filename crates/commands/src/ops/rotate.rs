@@ -372,7 +372,7 @@ impl Place<'_> {
     async fn end(&self, request: &Request<'_>, keys: BTreeSet<RotationKey>) -> Result<Rotated> {
         let taken = async |api: Api<ControlPlane>| {
             let spec = api.get(request.name).await?.spec;
-            if spec.backup.is_none() || !spec.has_stacked_etcd() {
+            if spec.backups().is_none() {
                 return Ok(None);
             }
             let api = Api::<EtcdCluster>::namespaced(api.into_client(), request.namespace);

@@ -11,8 +11,9 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
 use seedbed_clients::backup;
-use seedbed_core::crd::{ControlPlane, ControlPlaneStatus};
+use seedbed_core::crd::{ControlPlane, ControlPlaneStatus, EtcdCluster};
 use seedbed_core::machine::keys;
+use seedbed_core::objects::backup_keys;
 use seedbed_core::objects::kept::Kept;
 use seedbed_core::objects::names::ANNOTATION_KEYS_SAVED;
 use seedbed_core::pki::share_a_key;
@@ -283,6 +284,7 @@ impl State {
             .await;
         self.keep(&copy, &admin, &object)
             .map_err(|error| Wait::Failed(super::told(&*error)))?;
+        Box::pin(self.share_recipients(client, &object)).await?;
         if version > 0
             && object.annotations().get(ANNOTATION_KEYS_SAVED) != Some(&version.to_string())
         {
@@ -292,6 +294,27 @@ impl State {
             api.patch_metadata(name, &PatchParams::default(), &saved)
                 .await?;
         }
+        Ok(())
+    }
+
+    /// Has backups without recipients encrypted for those of `keys.age`. The seed's own identity goes down with the cluster.
+    async fn share_recipients(&self, client: &Client, object: &ControlPlane) -> Result<(), Wait> {
+        let backups = object.spec.backups();
+        if backups.is_none_or(|backups| !backups.recipients.is_empty()) {
+            return Ok(());
+        }
+        let recipients = self.recipients();
+        let recipients = recipients.map_err(|error| Wait::Failed(error.to_string()))?;
+        let list = Vec::from_iter(recipients).join(",");
+        let namespace = object.namespace().unwrap_or_default();
+        let api = Api::<EtcdCluster>::namespaced(client.clone(), &namespace);
+        let patch = json!({"metadata": {"annotations": {backup_keys::OF_STATE_DIRECTORY: list}}});
+        api.patch_metadata(
+            &object.name_any(),
+            &PatchParams::default(),
+            &Patch::Merge(patch),
+        )
+        .await?;
         Ok(())
     }
 

@@ -560,7 +560,9 @@ fn resolve(manifest: &Manifest, image: &str) -> Result<Objects> {
             addon::objects(&content).map_err(|error| format!("spec.addons[{name}] {error}"))?;
         }
         // Only age finds a typing error, with which no backup could be taken.
-        if let Some(backup) = &object.spec.backup {
+        if let Some(backup) = &object.spec.backup
+            && !backup.recipients.is_empty()
+        {
             seedbed_clients::backup::seal(&[], &backup.recipients)
                 .map_err(|error| format!("spec.backup.{error}"))?;
         }

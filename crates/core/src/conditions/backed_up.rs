@@ -9,6 +9,8 @@ use crate::resolve::backup::resolve;
 
 /// How long a backup may be late: it may wait for its turn, and takes time.
 const GRACE: SignedDuration = SignedDuration::from_mins(30);
+const NEEDS_SEED: &str =
+    "only the seed can open them; to survive its loss, set spec.backup.recipients";
 
 /// Sets `BackedUp`, if there is a `spec`. It goes by the time, too, so it turns false even if nobody reads the store.
 pub fn set_backed_up(
@@ -54,10 +56,9 @@ pub fn set_backed_up(
                 .retention_failure
                 .iter()
                 .map(|why| format!("old backups are not deleted: {why}"));
-            (
-                Reason::AsDesired,
-                missing.chain(undeleted).collect::<Vec<_>>().join("; "),
-            )
+            let needs_seed = row.needs_seed.map(|_| NEEDS_SEED.to_owned());
+            let notes = Vec::from_iter(missing.chain(undeleted).chain(needs_seed));
+            (Reason::AsDesired, notes.join("; "))
         }
     };
     conditions.set(BACKED_UP, reason == Reason::AsDesired, reason, text);

@@ -30,6 +30,8 @@ pub enum RestoreTask {
     Stop,
     /// Stop, and start with the staged data.
     Start,
+    /// Delete the data that was moved aside.
+    Discard,
 }
 
 /// How to make the data of a cluster with one member.
@@ -74,6 +76,7 @@ pub struct RestoreReport {
     pub is_staged: bool,
     pub is_stopped: bool,
     pub is_started: bool,
+    pub is_discarded: bool,
 }
 
 impl RestoreReport {
@@ -114,6 +117,7 @@ impl RestoreReport {
             RestoreTask::Stage(_) => &mut self.is_staged,
             RestoreTask::Stop => &mut self.is_stopped,
             RestoreTask::Start => &mut self.is_started,
+            RestoreTask::Discard => &mut self.is_discarded,
         };
         *is_done = result.is_ok();
         self.failed = result.err();

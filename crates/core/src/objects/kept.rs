@@ -36,7 +36,7 @@ const SUMMARY_KEY: &str = "cluster.json";
 const SECRETS_KEY: &str = "secrets.json";
 
 /// Values of [`names::LABEL_CONTENT`] on Secrets that can never be made again.
-const IRREPLACEABLE: [&str; 2] = ["ca", "encryption"];
+const IRREPLACEABLE: [&str; 3] = ["ca", "encryption", names::CONTENT_BACKUP_IDENTITY];
 /// The same on the other Secrets that are kept whole.
 const ISSUED: [&str; 3] = ["certificates", "kubeconfig", names::CONTENT_REQUESTS];
 /// Annotations that say what a machine config had. Requests to restart or remove a machine end with the object.

@@ -7,6 +7,8 @@
 #[doc(hidden)]
 pub mod adopted;
 #[doc(hidden)]
+pub mod backup_keys;
+#[doc(hidden)]
 pub mod delivery;
 #[doc(hidden)]
 pub mod etcd_cluster;

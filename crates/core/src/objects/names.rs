@@ -61,7 +61,7 @@ pub const LABEL_NODE_VERSION: &str = "seedbed.dev/version";
 /// another member, and may keep its Node.
 pub const LABEL_NODE_MEMBER: &str = "seedbed.dev/etcd-member";
 /// Label that says what a Secret is: `ca`, `certificates`, `encryption`, `kubeconfig`, `machine-config`, `requests`,
-/// `tokens` or `kept`.
+/// `tokens`, `backup-identity` or `kept`.
 pub const LABEL_CONTENT: &str = "seedbed.dev/content";
 /// Label of the Cluster API contract.
 pub const LABEL_CLUSTER_NAME: &str = "cluster.x-k8s.io/cluster-name";
@@ -72,6 +72,8 @@ pub const CONTENT_REQUESTS: &str = "requests";
 /// Value of [`LABEL_CONTENT`] on the Secret with the spec that was last published.
 #[doc(hidden)]
 pub const CONTENT_SPEC: &str = "spec";
+/// Value of [`LABEL_CONTENT`] on the Secret with the identity that opens backups without recipients.
+pub const CONTENT_BACKUP_IDENTITY: &str = "backup-identity";
 /// Value of [`LABEL_CONTENT`] on the Secret with the bootstrap tokens of a node pool.
 pub const CONTENT_TOKENS: &str = "tokens";
 /// Key in the data of that Secret.
@@ -130,6 +132,8 @@ pub const ANNOTATION_DRAINED: &str = "seedbed.dev/drained";
 pub const ANNOTATION_SKIP_WAIT: &str = "seedbed.dev/skip-wait";
 /// Annotation on an EtcdCluster: the name of the EtcdRestore that is replacing its members. The operator sets and removes it.
 pub const ANNOTATION_RESTORING: &str = "seedbed.dev/restoring";
+/// Annotation on an EtcdRestore: with `true`, the agents delete the data that it has moved aside.
+pub const ANNOTATION_DELETE_OLD_DATA: &str = "seedbed.dev/delete-old-data";
 /// Annotation on a ControlPlane: the hash of the rollout's plan that a person has approved.
 pub const ANNOTATION_APPROVE: &str = "seedbed.dev/approve";
 /// Annotation on a ControlPlane: its machines get new certificates if theirs were issued before this time, RFC 3339.

@@ -21,7 +21,7 @@ pub struct Policy {
     pub zone: TimeZone,
     /// `None`: the machines, or the operator's volume.
     pub bucket: Option<Bucket>,
-    /// They have the form of age's recipients. Their checksums are not checked.
+    /// They have the form of age's recipients. Their checksums are not checked. Empty: the default ones.
     pub recipients: Vec<String>,
     /// Which backups stay.
     pub retention: Retention,
@@ -88,7 +88,9 @@ pub(super) fn check(
     has_members: bool,
     has_agent: bool,
 ) {
-    if !has_agent && given.is_some_and(|given| given.machines.is_some()) {
+    let given = given.filter(|given| !given.is_disabled());
+    let is_on_machines = given.is_some_and(|given| given.s3.is_none() && given.volume.is_none());
+    if has_members && !has_agent && is_on_machines {
         checker.invalid(
             "spec.backup.machines",
             "needs agents, which store the backups; set spec.agent.enabled, or choose s3",
@@ -117,8 +119,8 @@ fn policy(checker: &mut Checker, given: &crd::Backup) -> Option<Policy> {
         given.s3.is_some(),
         given.volume.is_some(),
     ];
-    if stores.into_iter().filter(|is_given| *is_given).count() != 1 {
-        let message = "exactly one of machines, s3 and volume must be given; keep one";
+    if stores.into_iter().filter(|is_given| *is_given).count() > 1 {
+        let message = "only one of machines, s3 and volume may be given; keep one";
         checker.invalid("spec.backup", message);
     }
     let bucket = given.s3.as_ref().map(|s3| bucket(checker, s3));
@@ -147,8 +149,8 @@ fn policy(checker: &mut Checker, given: &crd::Backup) -> Option<Policy> {
 
 fn recipients(checker: &mut Checker, given: &[String]) {
     let how = "age-keygen -y FILE prints that of an identity";
-    if !(1..=16).contains(&given.len()) {
-        let message = format!("give 1 to 16 public keys of age; {how}");
+    if given.len() > 16 {
+        let message = format!("give at most 16 public keys of age; {how}");
         checker.invalid("spec.backup.recipients", message);
     }
     for (index, recipient) in given.iter().enumerate().take(16) {

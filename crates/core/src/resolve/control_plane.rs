@@ -162,7 +162,7 @@ fn resolve_for(
     })
 }
 
-/// Notes what the preset supplies, apart from what each machine has alike, and what no preset can supply.
+/// Notes what the preset supplies, apart from what each machine has alike.
 fn note_preset(checker: &mut Checker, spec: &crd::ControlPlaneSpec) {
     let supplied = spec.supplied.fields();
     for (path, value) in supplied.filter(|(path, _)| !path.starts_with("machines.")) {
@@ -170,9 +170,6 @@ fn note_preset(checker: &mut Checker, spec: &crd::ControlPlaneSpec) {
             .as_str()
             .map_or_else(|| value.to_string(), str::to_owned);
         checker.note_default(&format!("spec.{path}"), &text);
-    }
-    if spec.preset.is_some() && spec.backup.is_none() && spec.has_stacked_etcd() {
-        checker.note_default("spec.backup", &"none, until backup.recipients names a key");
     }
 }
 

@@ -2,7 +2,9 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
-use seedbed_core::conditions::{MEMBERSHIP_SETTLED, READY, Reason, STALLED, UP_TO_DATE};
+use seedbed_core::conditions::{
+    MEMBERSHIP_SETTLED, QUORUM_HEALTHY, READY, Reason, STALLED, UP_TO_DATE, is_true,
+};
 use seedbed_core::crd::{
     ControlPlaneStatus, EtcdCluster, NodePool, RolloutPhase, RolloutStep, RotationPhase,
 };
@@ -113,6 +115,10 @@ pub(super) fn of_control_plane(
 /// etcd's members are changing, also between two steps.
 pub(super) fn of_membership(etcd: &[Condition]) -> Option<Finding> {
     let settled = find(etcd, MEMBERSHIP_SETTLED)?;
+    // After a restore, the first rounds of probes allow no verdict.
+    if settled.status == "Unknown" && is_true(etcd, QUORUM_HEALTHY) {
+        return Some(Finding::new(Cause::Working, "checking the members of etcd"));
+    }
     (Reason::of(settled) == Some(Reason::MembershipChanging))
         .then(|| Finding::new(Cause::Working, &settled.message))
 }

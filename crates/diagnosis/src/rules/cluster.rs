@@ -63,7 +63,7 @@ pub(super) fn of_etcd(
     let how = if shell.up().is_some() {
         ""
     } else {
-        ". Create an EtcdRestore for that, or run"
+        ". For that, approve the plan of an EtcdRestore, or run"
     };
     let finding = match Reason::of(health)? {
         Reason::DatabaseFull => of_refusal(&Refusal::Full, "", shell, Shell::kubectl),

@@ -17,7 +17,7 @@ use seedbed_core::rollout::{Facts, Upgrade, newest_shown, unsettled_etcd, wave};
 use super::alone::is_down;
 use super::missing::missing;
 use super::upgrade::{running_version, upgrade};
-use crate::backups::awaited;
+use crate::backups::{Unsaved, chosen_etcd_minor, upgrade_of_etcd};
 use crate::control_plane::live::Live;
 use crate::control_plane::status::lacking;
 use crate::machines::Quorum;
@@ -102,7 +102,7 @@ pub fn policy(
         ..group.quorum_facts(&live.answers, is_down, now)
     };
     let missing = missing(spec, live, &facts.machines, strategy, is_down);
-    let facts = seed.add_to(facts, missing);
+    let facts = seed.add_to(facts, missing.or_else(|| unsaved_etcd(object, etcd?)));
     // The last machine stays on record for a moment after its change.
     let changing = facts.recorded.machine.as_ref();
     let changing = changing.filter(|_| facts.machines.iter().any(|one| one.is_due(strategy)));
@@ -137,7 +137,24 @@ pub fn policy(
     }
 }
 
-/// Holds back the next step of an upgrade until it has had its backup. Returns why, unless it takes a person to end that wait.
+/// Why the members may not get the minor release that `etcd.imageTag` names.
+fn unsaved_etcd(object: &crd::ControlPlane, etcd: &EtcdCluster) -> Option<String> {
+    // A member that restarts says nothing of its release, and may come back with the new one.
+    chosen_etcd_minor(etcd).filter(|_| !restarts(object))?;
+    let spec = &object.spec;
+    let release = upgrade_of_etcd(etcd)?;
+    let has_backups = spec.backups().is_some();
+    let unsaved = Unsaved::of(
+        object,
+        spec.backup.as_ref(),
+        has_backups,
+        Some(etcd),
+        &release,
+    )?;
+    Some(unsaved.message(&release))
+}
+
+/// Holds back the next step of an upgrade until it has had its backup, or an approval. Returns why, unless it takes a person to end that wait.
 fn await_backup(
     upgrade: &mut Upgrade,
     object: &crd::ControlPlane,
@@ -145,13 +162,17 @@ fn await_backup(
     etcd: Option<&EtcdCluster>,
 ) -> Option<String> {
     let published = &resolved.versions.now;
-    if object.spec.backup.is_none() || upgrade.next == *published {
+    if upgrade.next == *published {
         return None;
     }
-    let why = awaited(object, etcd, &format!("v1.{}", published.version.minor + 1))?;
-    (upgrade.next, upgrade.held) = (published.clone(), Some(why.clone().into()));
-    let row = etcd.and_then(|etcd| etcd.status.as_ref()?.backup.as_ref());
-    row.is_none_or(|row| row.failure.is_none()).then_some(why)
+    let spec = &object.spec;
+    let release = format!("v1.{}", published.version.minor + 1);
+    let has_backups = spec.backups().is_some();
+    let unsaved = Unsaved::of(object, spec.backup.as_ref(), has_backups, etcd, &release)?;
+    let why = unsaved.message(&release);
+    upgrade.next = published.clone();
+    upgrade.held = Some(why.clone().into());
+    (unsaved == Unsaved::Pending).then_some(why)
 }
 
 #[cfg(test)]

@@ -151,7 +151,9 @@ fn is_saved(object: &crd::ControlPlane, stored: &StoredKeys) -> bool {
     let backup = object
         .status
         .as_ref()
-        .and_then(|it| it.backup.as_ref()?.last_time.as_ref());
+        .and_then(|status| status.backup.as_ref())
+        .filter(|backup| backup.needs_seed.is_none())
+        .and_then(|backup| backup.last_time.as_ref());
     let backup = backup.and_then(|time| time.parse::<Timestamp>().ok());
     saved == Some(&keys::version(&stored.steps()).to_string())
         || stored

@@ -15,7 +15,7 @@ use seedbed_core::rollout::group::{GroupMachine, MachineGroup, MemberState, Role
 use seedbed_core::rollout::{Facts, MachineAnswers, newest_shown};
 use seedbed_core::versions::{etcd_release, etcd_upgrade_fault};
 
-use crate::backups::{awaited, upgrade_of_etcd};
+use crate::backups::{Unsaved, upgrade_of_etcd};
 use crate::machine_secrets::plan::Revisions;
 use crate::machines::rollout_status::Standing;
 use crate::machines::{Desired, Quorum};
@@ -145,7 +145,12 @@ pub fn policy(
     };
     // A machine that is reimaged boots with the version of the spec.
     let is_reimaged = cluster.rollout.strategy == RolloutStrategy::Reprovision;
-    let unsaved = upgrade_of_etcd(object).and_then(|to| awaited(object, Some(object), &to));
+    let unsaved = upgrade_of_etcd(object).and_then(|release| {
+        let given = object.spec.backup.as_ref();
+        let has_backups = object.spec.backups().is_some();
+        let unsaved = Unsaved::of(object, given, has_backups, Some(object), &release)?;
+        Some(unsaved.message(&release))
+    });
     // A member that restarts says nothing of its release, and may come back with the new one.
     let unsaved = unsaved.filter(|_| !restarts(object));
     Quorum {

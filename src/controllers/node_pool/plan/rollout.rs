@@ -88,7 +88,11 @@ impl<'a> Published<'a> {
 pub fn address(cluster: &seedbed_core::domain::ControlPlane, node: &Node) -> Option<IpAddr> {
     // The agent listens on the primary IP family of the cluster.
     let ranges = &cluster.service_cidrs;
-    let is_ipv6 = ranges.first().is_some_and(Cidr::is_ipv6);
+    claimed_address(node, ranges.first().is_some_and(Cidr::is_ipv6))
+}
+
+/// The same in a given family.
+pub fn claimed_address(node: &Node, is_ipv6: bool) -> Option<IpAddr> {
     let is_its = |address: &IpAddr| address.is_ipv6() == is_ipv6 && is_of_a_machine(*address);
     claimed_addresses(node).find(is_its)
 }

@@ -83,6 +83,7 @@ pub fn of(kind: &str) -> Vec<Value> {
 
 fn backup() -> Value {
     other_backup(json!({
+        "disabled": false,
         "schedule": "0 * * * *",
         "timeZone": "Europe/Berlin",
         "retention": {"last": 24, "daily": 7, "weekly": 4},

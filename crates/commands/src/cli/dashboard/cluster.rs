@@ -229,7 +229,7 @@ fn backups(backups: Option<&Backups<'_>>, now: Timestamp) -> Markup {
         return html! { p.muted { "Seedbed has no backups of this etcd." } };
     };
     let Some(condition) = &backups.condition else {
-        return html! { p.muted { "None. Set " code { "spec.backup" } " to take them on a schedule." } };
+        return html! { p.muted { "None. They need agents or a bucket; see " code { "spec.backup" } "." } };
     };
     let tone = match (backups.problem(), backups.newest()) {
         (Some(_), _) => Tone::Warning,

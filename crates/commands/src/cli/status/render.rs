@@ -177,7 +177,9 @@ fn backups(view: &View) -> Option<Item> {
         condition: said,
     } = Backups::of(view)?;
     let Some(said) = said else {
-        return Some(Item::leaf("Backups: none, as spec.backup is not set"));
+        return Some(Item::leaf(
+            "Backups: none; they need agents or a bucket, and may be disabled",
+        ));
     };
     let newest = row.and_then(|row| {
         let age = span(view.now, row.last_time.as_ref()?.parse().ok()?);
@@ -207,10 +209,10 @@ fn off_the_machines(view: &View) -> Option<Item> {
         view.etcd.as_ref().ok().and_then(Option::as_ref),
     );
     let (spec, annotations) = match etcd.filter(|_| !object.spec.has_stacked_etcd()) {
-        Some(etcd) => (&etcd.spec.backup, etcd.annotations()),
-        None => (&object.spec.backup, object.annotations()),
+        Some(etcd) => (etcd.spec.backups(), etcd.annotations()),
+        None => (object.spec.backups(), object.annotations()),
     };
-    spec.as_ref()?.machines.as_ref()?;
+    spec?.machines?;
     let taken = annotations.get(names::ANNOTATION_BACKUP_DOWNLOADED);
     Some(Item::leaf(match taken.and_then(|time| time.parse().ok()) {
         Some(time) => format!(

@@ -1,27 +1,20 @@
-//! Founds etcd anew. The operator's planner decides; here it gets its facts from the machines instead of a seed.
+//! Founds etcd anew. The operator's planner chooses each step; here it gets its facts from the machines instead of a seed.
 
-use std::collections::BTreeSet;
 use std::future::ready;
 use std::time::Duration;
 
 use futures::future::join_all;
-use kube::{Api, ResourceExt};
+use kube::Api;
 use seedbed_clients::agent::orders::{self, Agents, OrderError, order};
 use seedbed_clients::agent::{AgentClient, AgentError, RefusalCause};
 use seedbed_clients::backup::Cause;
-use seedbed_core::crd::{
-    ControlPlane, EtcdCluster, EtcdRestore, EtcdRestoreSpec, RestoreMachine, RestorePlan,
-    RestoreRole, RestoreSource, RestoredBackup, RestoredCluster, RestoredKind, Survivors,
-};
+use seedbed_core::crd::{EtcdCluster, RestoreMachine, RestorePlan};
 use seedbed_core::domain::{ClusterId, MemberId, peer_url};
-use seedbed_core::json_text;
 use seedbed_core::machine::restore::{RestoreReport, RestoreTask, Staging};
-use seedbed_core::membership::{machine_and_generation, member_name};
-use seedbed_core::versions::etcd_minor;
+use seedbed_core::membership::machine_and_generation;
 use seedbed_operator::planners::restore::SKIPPED_GENERATIONS;
-use seedbed_operator::planners::restore::plan::{self, Proposal, Seen, new_ids, token};
+use seedbed_operator::planners::restore::plan::{self, Seen, new_ids, token};
 use seedbed_operator::planners::restore::steps::{self, Facts, Step};
-use serde_json::json;
 use tokio::time::timeout;
 
 use super::agents::{PROBE, Tunnels};
@@ -29,7 +22,6 @@ use super::journal::{self, Approved, Journal};
 use super::{Rescue, founder};
 use crate::ops::cluster::TIMEOUT;
 use crate::ops::files::{private_folder, write_file};
-use crate::ops::source::Source;
 use crate::ops::wait::{Wait, Waiter};
 use crate::ops::{Result, argument, backups, told};
 
@@ -54,10 +46,10 @@ fn is_restarting(error: &(dyn std::error::Error + 'static)) -> bool {
 }
 
 /// The machines of one restore, as they have just answered.
-struct Observed<'a> {
-    tunnels: Tunnels<'a>,
-    uid: String,
-    machines: Vec<Seen>,
+pub(super) struct Observed<'a> {
+    pub tunnels: Tunnels<'a>,
+    pub uid: String,
+    pub machines: Vec<Seen>,
 }
 
 impl Agents for Observed<'_> {
@@ -76,7 +68,7 @@ impl Agents for Observed<'_> {
 }
 
 impl Observed<'_> {
-    async fn ask_again(&mut self) {
+    pub(super) async fn ask_again(&mut self) {
         let (tunnels, uid) = (&self.tunnels, &self.uid);
         let ask = async |seen: &mut Seen| {
             let has_ssh = tunnels.has_ssh(&seen.address);
@@ -91,41 +83,6 @@ impl Observed<'_> {
         };
         join_all(self.machines.iter_mut().map(ask)).await;
     }
-}
-
-/// The object that a seed would have for this restore.
-pub(super) fn object(cluster: &str, uid: &str, backup: Option<&str>) -> EtcdRestore {
-    let backup = backup.map(|name| RestoredBackup {
-        name: name.to_owned(),
-        identity_secret_name: "none".to_owned(),
-    });
-    let spec = EtcdRestoreSpec {
-        cluster_ref: RestoredCluster {
-            kind: RestoredKind::ControlPlane,
-            name: cluster.to_owned(),
-        },
-        source: RestoreSource {
-            survivors: backup.is_none().then_some(Survivors {}),
-            backup,
-        },
-        lost_machines: Vec::new(),
-    };
-    let mut object = EtcdRestore::new(
-        &format!("{cluster}-{}", uid.chars().take(8).collect::<String>()),
-        spec,
-    );
-    object.metadata.uid = Some(uid.to_owned());
-    object
-}
-
-/// Its EtcdCluster, as far as the planner needs it. It has no ledger, and no healthy member.
-fn stacked(object: &ControlPlane) -> serde_json::Result<EtcdCluster> {
-    let spec =
-        json!({"version": "", "size": object.spec.replicas, "machines": object.spec.machines});
-    Ok(EtcdCluster::new(
-        &object.name_any(),
-        json_text::from_value(&spec)?,
-    ))
 }
 
 /// The highest generation among the members of a plan, and so many more that no forgotten member has had the next.
@@ -149,11 +106,11 @@ impl Approved {
     }
 
     pub(super) fn backup(&self) -> Option<&str> {
-        self.plan.source_time.as_ref().map(|_| &*self.plan.source)
+        self.plan.backup()
     }
 
     fn token(&self) -> String {
-        token(&object("", &self.uid, None))
+        token(&self.uid)
     }
 
     pub(super) fn ids(&self) -> Result<(ClusterId, MemberId), String> {
@@ -161,112 +118,7 @@ impl Approved {
     }
 }
 
-/// What to ask a person. Survivors read their databases for it, and nothing else changes.
-pub(super) async fn plan(rescue: &Rescue<'_>, source: Option<&Source>) -> Result<Approved> {
-    let Rescue { site, survey, .. } = rescue;
-    let mut tunnels = Tunnels::new(site, &rescue.keys, survey)?;
-    if let Some(source) = source.filter(|_| survey.members().is_empty()) {
-        tunnels.add_former(source.capsule.summary.addresses.values().cloned());
-    }
-    let still_on = tunnels.still_on().await;
-    if !still_on.is_empty() {
-        return Err(format!("nothing was restored: the other machines still reach {}; turn that off, or let this computer reach it over SSH", still_on.join(", ")).into());
-    }
-    let marked: BTreeSet<String> = tunnels.away.iter().map(|(name, _)| name.clone()).collect();
-    let mut observed = Observed {
-        machines: old_members(rescue, &tunnels),
-        uid: format!("{:032x}", rand::random::<u128>()),
-        tunnels,
-    };
-    let restore = object(site.name(), &observed.uid, None);
-    let cluster = stacked(site.object())?;
-    let propose = async || {
-        observed.ask_again().await;
-        let source = source.map_or(plan::Source::Survivors, |source| plan::Source::Backup {
-            name: source.manifest.name.to_string(),
-            time: source.manifest.time(),
-            revision: source.manifest.origin.revision,
-        });
-        match plan::propose(&restore, &cluster, &observed.machines, &marked, source) {
-            Proposal::Plan(plan) => Ok(*plan),
-            // Its agent may be starting.
-            Proposal::Blocked(why) => Err(Wait::Blocked(why)),
-            Proposal::Inspect {
-                failure: Some(why), ..
-            } => Err(Wait::Failed(why)),
-            Proposal::Inspect { due, .. } => {
-                for machine in due {
-                    order(&observed, &machine, RestoreTask::Inspect)
-                        .await
-                        .map_err(|error| Wait::Because(error.to_string()))?;
-                }
-                Err(Wait::For("the survivors to check their data".to_owned()))
-            }
-        }
-    };
-    let mut plan = Waiter::new(&site.context, site.name(), TIMEOUT)
-        .until(propose)
-        .await?;
-    let cluster_id = survey.own_servers().find_map(|facts| facts.cluster_id);
-    plan.old_cluster_id = cluster_id.map(|id| id.to_string()).unwrap_or_default();
-    let founder = plan::founder(&plan).ok_or("the plan has no founder")?;
-    let member = first_member(&plan, founder);
-    let live = observed.machines.iter().filter(|seen| seen.is_on);
-    let live = join_all(live.map(|seen| observed.tunnels.revision(&seen.address))).await;
-    let mut seen_revision = live.into_iter().flatten().max().unwrap_or(0);
-    if let Some(Source { manifest, .. }) = source {
-        check_release(rescue, founder, &manifest.origin.etcd_version)?;
-        // So that no two restores of one backup repeat a revision, even if nothing is left of the first.
-        let since = survey.now.as_millisecond() - manifest.time().as_millisecond();
-        seen_revision = seen_revision.max(plan.revision.saturating_add(since));
-    }
-    Ok(Approved {
-        directory: source.and_then(|source| source.directory.clone()),
-        asked: rescue.request.backup.map(str::to_owned),
-        manifest: None,
-        is_withdrawable: true.into(),
-        uid: observed.uid,
-        plan,
-        member,
-        seen_revision,
-    })
-}
-
-/// A survivor keeps its name.
-fn first_member(plan: &RestorePlan, founder: &RestoreMachine) -> String {
-    match (founder.role, &founder.member) {
-        (RestoreRole::Founder, Some(member)) => member.clone(),
-        _ => member_name(&founder.name, unused_generation(plan).unsigned_abs() + 1),
-    }
-}
-
-/// The servers with their members: what they say themselves, or else what a survivor says of them.
-fn old_members(rescue: &Rescue<'_>, tunnels: &Tunnels<'_>) -> Vec<Seen> {
-    let listed = rescue.survey.members();
-    let answering = rescue.survey.servers().filter_map(|machine| {
-        let member = machine.facts()?.member_name.clone();
-        Some(Seen {
-            has_started: member.is_some(),
-            is_on: !machine.is_blank(),
-            ..unasked(&machine.host.name, &machine.address(), member)
-        })
-    });
-    let away = tunnels.away.iter().map(|(name, address)| {
-        let member = listed
-            .iter()
-            .find(|one| one.address().is_some_and(|own| own.to_string() == *address));
-        let name_of_member = member
-            .map(|one| one.name.clone())
-            .filter(|name| !name.is_empty());
-        Seen {
-            has_started: listed.is_empty() || member.is_some(),
-            ..unasked(name, address, name_of_member)
-        }
-    });
-    answering.chain(away).collect()
-}
-
-fn unasked(name: &str, address: &str, member: Option<String>) -> Seen {
+pub(super) fn unasked(name: &str, address: &str, member: Option<String>) -> Seen {
     Seen {
         name: name.to_owned(),
         address: address.to_owned(),
@@ -275,26 +127,6 @@ fn unasked(name: &str, address: &str, member: Option<String>) -> Seen {
         runs_etcd: false,
         is_on: false,
         report: Err(String::new()),
-    }
-}
-
-fn check_release(
-    rescue: &Rescue<'_>,
-    founder: &RestoreMachine,
-    made_by: &str,
-) -> Result<(), String> {
-    let machine = rescue
-        .survey
-        .servers()
-        .find(|one| one.host.name == founder.name);
-    match machine.and_then(|one| one.own()?.etcd_tag.as_deref()) {
-        Some(runs) if etcd_minor(runs).is_some_and(|runs| Some(runs) < etcd_minor(made_by)) => {
-            Err(format!(
-                "the backup is of etcd {made_by}, which the older etcd on {} cannot read; choose an older backup",
-                founder.name
-            ))
-        }
-        _ => Ok(()),
     }
 }
 
@@ -491,10 +323,10 @@ async fn back_up(rescue: &Rescue<'_>, approved: &Approved) -> Result<()> {
 }
 
 async fn tidy(rescue: &Rescue<'_>, approved: &Approved, observed: &Observed<'_>) -> Result<()> {
-    let (tunnels, stacked) = (&observed.tunnels, stacked(rescue.site.object())?);
+    let tunnels = &observed.tunnels;
     let prefixes = approved
         .backup()
-        .map(|_| orders::prefixes(&stacked, Some(rescue.site.object())));
+        .map(|_| orders::prefixes(None, Some(rescue.site.object())));
     Ok(orders::tidy(
         &*tunnels.etcd,
         &tunnels.member(&approved.founder()?.address).await?,

@@ -10,13 +10,16 @@ use kube::api::{ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, Client, Resource, ResourceExt};
 use seedbed_clients::workload::is_node_ready;
 use seedbed_core::conditions::{PAUSED, is_true};
-use seedbed_core::crd::{ControlPlane, EtcdCluster, EtcdRestore, EtcdRestoreStatus, RestoreRole};
+use seedbed_core::crd::{
+    ControlPlane, EtcdCluster, EtcdRestore, EtcdRestoreSpec, RestoreRole, RestoreSource,
+    RestoredBackup, RestoredCluster, RestoredKind, Survivors,
+};
 use seedbed_core::domain::{peer_url, rfc3339};
 use seedbed_core::objects::owner::controller_reference;
 use seedbed_core::objects::{ledger, names};
 use seedbed_core::resolve::control_plane::endpoint::Endpoints;
 use seedbed_operator::planners::restore::last_generation;
-use seedbed_operator::planners::restore::status::{Progress, status as status_after};
+use seedbed_operator::planners::restore::status::of_finished_rescue;
 use seedbed_operator::planners::restore::{SKIPPED_GENERATIONS, refounded};
 use serde_json::json;
 
@@ -223,8 +226,7 @@ impl<'a> HandOver<'a> {
         let (site, ids, mut plan) = (self.rescue.site, approved.ids()?, approved.plan.clone());
         let (name, mut founder) = (site.name(), approved.founder()?.clone());
         (founder.role, founder.member) = (RestoreRole::Founder, Some(approved.member.clone()));
-        let mut restore = etcd::object(name, &approved.uid, approved.backup());
-        restore.metadata.uid = None;
+        let restore = left_behind(name, approved);
         let record = async |client: Client| {
             let (api, params) = (self.api::<EtcdCluster>(&client), PostParams::default());
             let mut stored = api.get(name).await?;
@@ -251,18 +253,7 @@ impl<'a> HandOver<'a> {
                     Some(stored) => stored,
                     None => restores.create(&params, &restore).await?,
                 };
-                done.status = Some(EtcdRestoreStatus {
-                    plan: Some(plan.clone()),
-                    ..EtcdRestoreStatus::default()
-                });
-                done.status = Some(
-                    status_after(
-                        &done,
-                        Progress::Completed,
-                        self.rescue.site.context.clock.now(),
-                    )
-                    .0,
-                );
+                done.status = Some(of_finished_rescue(&done, &plan, site.context.clock.now()));
                 restores
                     .replace_status(&done.name_any(), &params, &done)
                     .await?;
@@ -463,6 +454,27 @@ impl<'a> HandOver<'a> {
         }
         Ok(absent)
     }
+}
+
+/// The record of a restore, by which the operator stops old members.
+fn left_behind(cluster: &str, approved: &Approved) -> EtcdRestore {
+    let backup = approved.backup().map(|name| RestoredBackup {
+        name: name.to_owned(),
+        identity_secret_name: None,
+    });
+    let spec = EtcdRestoreSpec {
+        cluster_ref: RestoredCluster {
+            kind: RestoredKind::ControlPlane,
+            name: cluster.to_owned(),
+        },
+        source: RestoreSource {
+            survivors: backup.is_none().then(Survivors::default),
+            backup,
+        },
+        lost_machines: Vec::new(),
+    };
+    let suffix = String::from_iter(approved.uid.chars().take(8));
+    EtcdRestore::new(&format!("{cluster}-{suffix}"), spec)
 }
 
 /// A resource version, which is etcd's revision.

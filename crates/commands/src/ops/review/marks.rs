@@ -48,10 +48,12 @@ pub(super) fn of(title: &str, field: &Field, seen: &Seen, has_shrunk: bool) -> B
         .zip(old.as_i64())
         .map_or(has_shrunk, |(new, old)| new < old);
     let drops_machines = matches!(path.as_str(), "spec.replicas" | "spec.size") && is_fewer;
+    let ends_backups = (path == "spec.backup.disabled" && *new == true)
+        || (path == "spec.backup" && new["disabled"] == true);
     [
         (
             Mark::Removal,
-            new.is_null() || loses_entry || drops_machines,
+            new.is_null() || loses_entry || drops_machines || ends_backups,
         ),
         (Mark::Downgrade, is_release && is_lower),
         (Mark::Endpoint, path.starts_with("spec.endpoint")),

@@ -181,7 +181,7 @@ impl Found {
                 ));
             }
         }
-        let Some(backup) = &manifest.control_planes[0].spec.backup else {
+        let Some(backup) = &manifest.control_planes[0].spec.backups() else {
             return;
         };
         let lacking = match backup.s3.as_ref().map(|s3| &s3.credentials_secret_name) {
