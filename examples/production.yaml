@@ -1,5 +1,5 @@
 # A production control plane: three machines in three racks, a spare, a load balancer in front of them, and workers.
-# Replace the endpoint and the machines. There are no backups until you name a recipient below.
+# Replace the endpoint and the machines.
 apiVersion: seedbed.dev/v1alpha1
 kind: ControlPlane
 metadata:
@@ -41,7 +41,7 @@ spec:
   - {key: node-role.kubernetes.io/control-plane, effect: NoSchedule}
   excludeFromLoadBalancers: true
   # backup:
-  #   recipients: [age1...]    # what age-keygen prints
+  #   recipients: [age1...]    # from age-keygen, in place of the default keys
   kubelet:
     config:
       serializeImagePulls: false

@@ -14,6 +14,3 @@ spec:
   taints:
   - {key: node-role.kubernetes.io/control-plane, effect: NoSchedule}
   excludeFromLoadBalancers: true
-  # There are no backups until you name a recipient.
-  # backup:
-  #   recipients: [age1...]

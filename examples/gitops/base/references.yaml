@@ -15,6 +15,7 @@ nameReference:
   - {group: seedbed.dev, path: spec/backup/s3/credentialsSecretName}
   - {group: seedbed.dev, path: spec/etcd/external/secretName}
   - {group: seedbed.dev, path: spec/source/backup/identitySecretName}
+  - {group: seedbed.dev, path: spec/source/survivors/identitySecretName}
 - kind: ConfigMap
   version: v1
   fieldSpecs:
