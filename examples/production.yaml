@@ -6,7 +6,7 @@ metadata:
   name: production
   namespace: clusters
   annotations:
-    # With the chart's admissionPolicy.enabled, neither this object nor its namespace can be deleted while this is here.
+    # Neither this object nor its namespace can be deleted while this is here.
     seedbed.dev/protected: "true"
 spec:
   preset: v0.4

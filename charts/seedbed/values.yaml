@@ -79,9 +79,9 @@ crds:
   annotations: {}
 
 admissionPolicy:
-  # Refuse to delete a ControlPlane, EtcdCluster or NodePool with the annotation seedbed.dev/protected: "true",
-  # its namespace, and its CustomResourceDefinition. Installs ValidatingAdmissionPolicies, which are cluster-wide.
-  enabled: false
+  # Do not install the ValidatingAdmissionPolicies that protect keys and objects from deletion; see docs/deleting.md. They are
+  # cluster-wide, so an installation without cluster-wide rights has to set this. `enabled: false` does the same.
+  disabled: false
 
 monitoring:
   # These two need the Prometheus Operator. The rules read only the job of this PodMonitor.

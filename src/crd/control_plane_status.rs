@@ -359,7 +359,7 @@ pub struct KeptStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "super::schema::time")]
     pub taken_back: Option<String>,
-    /// Why the copy cannot be written, or why another one is not used.
+    /// Why the copy cannot be written, which Secrets have lost a key that it has, or why another copy is not used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 4096))]
     pub message: Option<String>,

@@ -19,6 +19,7 @@ const STEPS: Steps = steps![
     first_day::interrupted_founding,
     first_day::self_management,
     slips::protections,
+    slips::deleted_keys,
     slips::kubectl_and_up,
     slips::stopped_operator,
     changes::argument_and_certificates,

@@ -226,7 +226,8 @@ fn roles_grant_what_the_table_says_and_nothing_is_cluster_scoped() -> Result<()>
         (vec![], vec!["seedbed-system"]),
         (vec!["--set", "watchNamespaces={b,a}"], vec!["a", "b"]),
     ] {
-        let mut objects = render(&extra)?;
+        let without_policies = ["--set", "admissionPolicy.disabled=true"];
+        let mut objects = render(&[&extra[..], &without_policies].concat())?;
         // Everybody may see whether the operator lives, and nothing else.
         let liveness: Vec<_> = objects
             .extract_if(.., |one| one["metadata"]["name"] == "sb-liveness")
@@ -364,6 +365,7 @@ fn values_are_strict() {
         "healthPort=80",
         "crds.keep=maybe",
         "admissionPolicy.enabled=maybe",
+        "admissionPolicy.disabled=maybe",
         "monitoring.enabled=true",
         "networkPolicy.metricsFrom=prometheus",
         "aggregatedRoles.enabled=maybe",

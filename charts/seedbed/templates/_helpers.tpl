@@ -41,6 +41,16 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- .Values.watchNamespaces | default (list .Release.Namespace) | sortAlpha | join "," }}
 {{- end }}
 
+{{/*
+Not empty if the admission policies are installed. `helm upgrade --reuse-values` keeps the defaults of the earlier chart, which
+has no admissionPolicy or `enabled: false`. Only beside this chart's default for `disabled` is that false the user's.
+*/}}
+{{- define "seedbed.protects" -}}
+{{- $policy := .Values.admissionPolicy | default dict }}
+{{- $isRefused := and (hasKey $policy "disabled") (hasKey $policy "enabled") (not $policy.enabled) }}
+{{- if not (or $policy.disabled $isRefused) }}true{{ end }}
+{{- end }}
+
 {{/* Takes the defaults and the user's fields. mergeOverwrite would skip a false or a 0. */}}
 {{- define "seedbed.overridden" -}}
 {{- $fields := first . }}

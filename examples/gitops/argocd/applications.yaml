@@ -21,8 +21,6 @@ spec:
         watchNamespaces: [clusters]
         delivery:
         - {namespace: clusters, sshSecretName: clusters-ssh}
-        admissionPolicy:
-          enabled: true
   destination: {server: "https://kubernetes.default.svc", namespace: seedbed-system}
   syncPolicy:
     automated: {selfHeal: true}

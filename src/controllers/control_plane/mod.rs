@@ -112,6 +112,10 @@ pub async fn reconcile(
         }
     };
     let object = act::keep(&mut observed, context).await;
+    if unchanged.is_none() {
+        let secrets = &mut observed.secrets;
+        kept::recover(&*object, secrets, &context.memory.kept, context).await?;
+    }
     act::resume_etcd(&object, &mut observed.etcd, context).await?;
     act::announce_upgrade(&object, &mut observed.etcd, context).await?;
     let halt = match Box::pin(prepare(&mut observed, unchanged, context)).await? {

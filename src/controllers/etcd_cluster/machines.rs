@@ -158,6 +158,7 @@ async fn publish_current_or_last(
         return Ok(Outcome { machines, found });
     }
     let mut secrets = secrets(object, context).await?;
+    crate::kept::recover(&**object, &mut secrets, &context.memory.kept, context).await?;
     let current = Box::pin(publish_spec(object, &contents, &mut secrets, context)).await?;
     if let Some(refused) = current.machines.refusal(object)
         && let Some(last) = PublishedSpec::of(&**object, &secrets).last()

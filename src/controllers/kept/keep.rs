@@ -31,8 +31,27 @@ const SHORT_PERIOD: Duration = Duration::from_secs(30);
 pub(super) struct Attempt {
     /// SHA-256 of all that the copy follows.
     inputs: [u8; 32],
-    /// The name of the copy, or why it cannot be written, for people.
-    outcome: Result<String, String>,
+    /// The copy, or why it cannot be written, for people.
+    outcome: Result<Written, String>,
+}
+
+/// A copy that is up to date.
+struct Written {
+    name: String,
+    /// Names of the Secrets that have lost a key which the copy still has.
+    overwritten: Vec<String>,
+}
+
+impl Written {
+    fn notes(&self) -> impl Iterator<Item = String> {
+        self.overwritten.iter().map(|secret| {
+            format!(
+                "Secret {secret} has lost a key outside a rotation; delete it to get the key back from Secret {copy}, or delete \
+                 Secret {copy} to give that key up",
+                copy = self.name
+            )
+        })
+    }
 }
 
 /// Brings the copy up to date, once machines may have booted, and names it in the status. Returns the object if that has changed
@@ -96,9 +115,9 @@ async fn attempt<K: Stored>(
     if let Some(last) = memory.kept.unless_due(now, PERIOD, object).filter(holds) {
         return Ok(Some(last));
     }
-    let outcome = match Box::pin(write(object, ledger, context)).await {
+    let outcome = match Box::pin(write(object, ledger, memory, context)).await {
         Ok(None) => return Ok(None),
-        Ok(Some(name)) => Ok(name),
+        Ok(Some(written)) => Ok(written),
         Err(Error::Occupied { secret, .. }) => Err(format!(
             "Secret {secret} has the name of the copy, and Seedbed has not made it; delete it"
         )),
@@ -113,12 +132,13 @@ async fn attempt<K: Stored>(
     Ok(Some(attempt))
 }
 
-/// Writes the copy if it differs. Returns its name; `None` if no machine config is published, or the object is gone.
+/// Writes the copy if it differs. `None` if no machine config is published, or the object is gone.
 async fn write<K: Stored>(
     object: &K,
     ledger: Option<String>,
+    memory: &Memory,
     context: &Context,
-) -> Result<Option<String>, Error> {
+) -> Result<Option<Written>, Error> {
     let api: Api<Secret> = context.api(object);
     // The memory that it reserves for these Secrets is free again on return.
     let reading = ObjectContext::new(context, &());
@@ -138,7 +158,9 @@ async fn write<K: Stored>(
     }
     let stored = own_copy(object, &api).await?;
     let before = stored.as_ref().and_then(Kept::read).unwrap_or_default();
+    let overwritten = before.overwritten(&owned);
     let mut now = before.following(object, &owned, &brought, ledger);
+    memory.note_keys(&now);
     now.summary.agent_image = own_image::get();
     let data = now.data().map_err(|error| Error::Bug(error.to_string()))?;
     let params = PostParams::default();
@@ -158,11 +180,14 @@ async fn write<K: Stored>(
         let replaced = api.replace(&name, &params, &desired).await;
         replaced.map_err(Error::api("writing the copy of the keys"))?;
     }
-    Ok(Some(name))
+    Ok(Some(Written { name, overwritten }))
 }
 
 /// The copy that `object` has taken over, or else the one that it has begun.
-async fn own_copy<K: Stored>(object: &K, api: &Api<Secret>) -> Result<Option<Secret>, Error> {
+pub(super) async fn own_copy<K: Stored>(
+    object: &K,
+    api: &Api<Secret>,
+) -> Result<Option<Secret>, Error> {
     let read = async |name: &str| {
         let found = get_opt(api, name).await;
         found.map_err(Error::api("reading the copy of the keys"))
@@ -198,9 +223,15 @@ async fn report<K: Stored>(
     let failure = failure.map(|why| format!("a deletion may lose the keys: {why}"));
     let earlier = memory.earlier.get(Duration::ZERO, Duration::MAX);
     let earlier = earlier.iter().flat_map(|earlier| earlier.notes(object));
-    let notes: Vec<String> = failure.into_iter().chain(earlier).collect();
+    let written = attempt.outcome.as_ref().ok();
+    let overwritten = written.into_iter().flat_map(Written::notes);
+    let notes: Vec<String> = failure
+        .into_iter()
+        .chain(overwritten)
+        .chain(earlier)
+        .collect();
     let kept = KeptStatus {
-        secret_name: attempt.outcome.clone().ok().or(before.secret_name),
+        secret_name: written.map(|copy| copy.name.clone()).or(before.secret_name),
         message: (!notes.is_empty()).then(|| notes.join("; ")),
         ..before
     };

@@ -75,6 +75,7 @@ fn empty_the_seed(site: &Site) -> Result<()> {
     site.run(
         "set -e; kubectl -n seedbed-system delete deployment seedbed
          kubectl -n clusters annotate controlplanes.seedbed.dev seed seedbed.dev/protected-
+         kubectl annotate namespace clusters seedbed.dev/protected=false
          kubectl delete validatingadmissionpolicybindings,validatingadmissionpolicies -l app.kubernetes.io/name=seedbed
          kubectl delete crds -l app.kubernetes.io/managed-by=Helm; kubectl delete namespace clusters seedbed-system",
     )?;

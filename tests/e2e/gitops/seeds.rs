@@ -119,6 +119,7 @@ fn lose(repository: &Repository<'_>) -> Result<()> {
         kubectl -n seedbed-system wait pods -l app.kubernetes.io/name=seedbed --for=delete --timeout=2m
         own() { kubectl -n clusters get $1 -o name | grep /staging-; }
         own controlplanes,nodepools | xargs -I{} kubectl -n clusters annotate {} seedbed.dev/protected-
+        own secrets | grep -e -kept- | xargs -I{} kubectl -n clusters annotate {} seedbed.dev/protected=false
         own controlplanes,nodepools,etcdclusters,secrets,configmaps | xargs kubectl -n clusters delete --ignore-not-found
         kubectl -n seedbed-system scale deployment/seedbed --replicas=1";
     repository.site.run(lose).map(drop)

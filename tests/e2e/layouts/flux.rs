@@ -21,10 +21,6 @@ const FILES: [&str; 2] = [
 
 /// Flux makes a cluster, follows its rollouts, and prunes nothing.
 pub fn gitops(stage: &MachineStage) -> Result<()> {
-    let protect = ["--reuse-values", "--set=admissionPolicy.enabled=true"];
-    stage
-        .release
-        .upgrade(&checkout().join("charts/seedbed"), &protect)?;
     let (seed, example) = (stage.access(), checkout().join("examples/gitops"));
     let flux = Flux::start(
         &stage.state,

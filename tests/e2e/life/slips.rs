@@ -2,8 +2,10 @@
 
 use anyhow::{Result, ensure};
 use serde_json::json;
+use testbed::wait::block_until;
 
 use crate::site::{CONTROL_PLANE, POOL, Site, UP};
+use crate::stage::MACHINES_LIMIT;
 use crate::workloads::without_failed_calls;
 
 pub fn protections(site: &Site) -> Result<()> {
@@ -17,6 +19,22 @@ pub fn protections(site: &Site) -> Result<()> {
     }
     a_plugin_cannot_relabel_a_node(site)?;
     an_older_build_replaces_nothing(site)
+}
+
+/// The keys return from the kept copy, which cannot be deleted with them.
+pub fn deleted_keys(site: &Site) -> Result<()> {
+    let keys = "kubectl -n clusters get secrets prod-{ca,etcd,proxy,agent,sa,encryption} -o jsonpath={..data} | sha256sum";
+    let before = site.run(keys)?;
+    without_failed_calls(site, || {
+        site.refuses(
+            "kubectl -n clusters delete secrets -l 'seedbed.dev/content in (ca,encryption,kept)'",
+            &["is the kept copy", "deleted"],
+        )?;
+        block_until("the same keys", MACHINES_LIMIT, || {
+            ensure!(site.run(keys)? == before, "a key is missing, or differs");
+            Ok(())
+        })
+    })
 }
 
 fn a_plugin_cannot_relabel_a_node(site: &Site) -> Result<()> {

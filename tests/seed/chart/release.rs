@@ -255,6 +255,7 @@ async fn install_upgrade_uninstall(seed: &Seed) -> Result<()> {
     ensure!(made.len() == 7, "{made:?}");
     super::optional::check(&release)?;
     super::protection::check(&release)?;
+    super::protection::check_reused_values(&release)?;
     release.helm(&["uninstall", "sb"])?;
     let policies = "validatingadmissionpolicies,validatingadmissionpolicybindings";
     let left = release.kubectl(&["get", policies, "--output=name"])?;

@@ -43,8 +43,10 @@ fn without_any_record_nothing_is_founded() {
         publish(&space, &["prod".to_owned()]).await?;
         let before = space.secret_data().await?;
         let map = space.api::<ConfigMap>().get("prod-etcd-ledger").await?;
-        // No operator runs meanwhile, so it finds both missing at once.
+        let copy = super::repair::kept_copy(&space, "prod").await?;
+        // No operator runs meanwhile, so it finds all missing at once.
         operator.stop().await?;
+        space.delete::<Secret>(&copy).await?;
         space.delete::<ConfigMap>("prod-etcd-ledger").await?;
         space.delete::<EtcdCluster>("prod").await?;
         space.delete::<Secret>("prod-ca").await?;

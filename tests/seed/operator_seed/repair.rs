@@ -115,16 +115,71 @@ fn whoever_has_applied_a_label_or_annotation_can_remove_it() {
     });
 }
 
+/// Waits for the kept copy of a ControlPlane, and returns its name.
+pub async fn kept_copy(space: &Space<'_>, name: &str) -> Result<String> {
+    until("the kept copy", async || {
+        let object = space.raw("ControlPlane", name).await?;
+        let copy = object["status"]["kept"]["secretName"].as_str();
+        Ok(copy.context("the status names none")?.to_owned())
+    })
+    .await
+}
+
+#[test]
+fn deleted_keys_return_from_the_kept_copy() {
+    SeedStage::run("operator", async |stage| {
+        let space = Space::new(stage, "recovered").await?;
+        let operator = Operator::start(&space, "one", &[]).await?;
+        publish(&space, &["prod".to_owned()]).await?;
+        kept_copy(&space, "prod").await?;
+        let before = space.secret_data().await?;
+
+        let own = ListParams::default().labels("seedbed.dev/control-plane=prod");
+        let api = space.api::<Secret>();
+        api.delete_collection(&DeleteParams::default(), &own)
+            .await?;
+        until("the same keys, and machine configs", async || {
+            let now = space.secret_data().await?;
+            for name in ["prod-ca", "prod-etcd", "prod-proxy", "prod-sa"] {
+                ensure!(now.get(name) == before.get(name), "{name} differs");
+            }
+            ensure!(now.contains_key("prod-m-1"), "no machine config");
+            Ok(())
+        })
+        .await?;
+        space
+            .condition("prod", "Stalled", "False", "NotStalled")
+            .await?;
+        operator.stop().await
+    });
+}
+
 #[test]
 fn a_lost_ca_is_never_made_anew() {
     SeedStage::run("operator", async |stage| {
         let space = Space::new(stage, "lost-ca").await?;
         let operator = Operator::start(&space, "one", &[]).await?;
         publish(&space, &["one".to_owned(), "all".to_owned()]).await?;
+        let copies = [
+            kept_copy(&space, "one").await?,
+            kept_copy(&space, "all").await?,
+        ];
+        // A running operator would write the copies again.
+        operator.stop().await?;
+        for copy in &copies {
+            space.delete::<Secret>(copy).await?;
+        }
         let secrets = space.secrets().await?;
         let before = space.secret_data().await?;
 
         space.delete::<Secret>("one-ca").await?;
+        // All Secrets at once, as with `kubectl delete secret -l`.
+        let of_all = ListParams::default().labels("seedbed.dev/control-plane=all");
+        space
+            .api::<Secret>()
+            .delete_collection(&DeleteParams::default(), &of_all)
+            .await?;
+        let operator = Operator::start(&space, "one", &[]).await?;
         let message = space
             .condition("one", "Stalled", "True", "MissingInput")
             .await?;
@@ -132,12 +187,6 @@ fn a_lost_ca_is_never_made_anew() {
             message.contains("one-ca") && message.contains("tls.key"),
             "{message}"
         );
-        // All Secrets at once, as with `kubectl delete secret -l`.
-        let of_all = ListParams::default().labels("seedbed.dev/control-plane=all");
-        space
-            .api::<Secret>()
-            .delete_collection(&DeleteParams::default(), &of_all)
-            .await?;
         until("every lost CA to be named", async || {
             let message = space
                 .condition("all", "Stalled", "True", "MissingInput")

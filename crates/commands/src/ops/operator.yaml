@@ -447,6 +447,117 @@ spec:
 ---
 # Source: seedbed/templates/admissionpolicy.yaml
 apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: keys.seedbed.seedbed-system.seedbed.dev
+  labels:
+    app.kubernetes.io/name: seedbed
+    app.kubernetes.io/instance: seedbed
+    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: seedbed-0.4.0
+spec:
+  failurePolicy: Fail
+  paramKind:
+    apiVersion: v1
+    kind: Secret
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: [v1]
+        resources: [namespaces]
+        resourceNames: ["the-namespace"]
+        operations: [DELETE]
+  validations:
+    - expression: "oldObject.metadata.?annotations[?'seedbed.dev/protected'].orValue('') == 'false'"
+      reason: Forbidden
+      messageExpression: >-
+        'namespace ' + oldObject.metadata.name + ' is protected, because it holds the keys of a cluster, such as Secret ' +
+        params.metadata.name + '; to destroy them, first run: kubectl annotate --overwrite namespace ' +
+        oldObject.metadata.name + ' seedbed.dev/protected=false'
+---
+# Source: seedbed/templates/admissionpolicy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: controlplane-copies.seedbed.seedbed-system.seedbed.dev
+  labels:
+    app.kubernetes.io/name: seedbed
+    app.kubernetes.io/instance: seedbed
+    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: seedbed-0.4.0
+spec:
+  failurePolicy: Ignore
+  paramKind:
+    apiVersion: seedbed.dev/v1alpha1
+    kind: ControlPlane
+  matchConstraints:
+    objectSelector:
+      matchLabels:
+        seedbed.dev/content: kept
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: [v1]
+        resources: [secrets]
+        operations: [DELETE]
+  variables:
+    - name: isInUse
+      expression: "oldObject.metadata.?annotations[?'seedbed.dev/kept-for'].orValue('') == params.metadata.uid"
+    - name: isLeaving
+      expression: >-
+        has(params.metadata.deletionTimestamp) ||
+        params.metadata.?annotations.orValue({}).exists(key, key in ['seedbed.dev/moving', 'seedbed.dev/moved-to'])
+  validations:
+    - expression: "!variables.isInUse || variables.isLeaving || oldObject.metadata.?annotations[?'seedbed.dev/protected'].orValue('') == 'false'"
+      reason: Forbidden
+      messageExpression: >-
+        'Secret ' + oldObject.metadata.name + ' is protected, because it is the kept copy of the keys of ControlPlane ' +
+        params.metadata.name + '; to delete it, first run: kubectl -n ' + oldObject.metadata.namespace +
+        ' annotate --overwrite secret ' + oldObject.metadata.name + ' seedbed.dev/protected=false'
+---
+# Source: seedbed/templates/admissionpolicy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: etcdcluster-copies.seedbed.seedbed-system.seedbed.dev
+  labels:
+    app.kubernetes.io/name: seedbed
+    app.kubernetes.io/instance: seedbed
+    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: seedbed-0.4.0
+spec:
+  failurePolicy: Ignore
+  paramKind:
+    apiVersion: seedbed.dev/v1alpha1
+    kind: EtcdCluster
+  matchConstraints:
+    objectSelector:
+      matchLabels:
+        seedbed.dev/content: kept
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: [v1]
+        resources: [secrets]
+        operations: [DELETE]
+  variables:
+    - name: isInUse
+      expression: "oldObject.metadata.?annotations[?'seedbed.dev/kept-for'].orValue('') == params.metadata.uid"
+    - name: isLeaving
+      expression: >-
+        has(params.metadata.deletionTimestamp) ||
+        params.metadata.?annotations.orValue({}).exists(key, key in ['seedbed.dev/moving', 'seedbed.dev/moved-to'])
+  validations:
+    - expression: "!variables.isInUse || variables.isLeaving || oldObject.metadata.?annotations[?'seedbed.dev/protected'].orValue('') == 'false'"
+      reason: Forbidden
+      messageExpression: >-
+        'Secret ' + oldObject.metadata.name + ' is protected, because it is the kept copy of the keys of EtcdCluster ' +
+        params.metadata.name + '; to delete it, first run: kubectl -n ' + oldObject.metadata.namespace +
+        ' annotate --overwrite secret ' + oldObject.metadata.name + ' seedbed.dev/protected=false'
+---
+# Source: seedbed/templates/admissionpolicy.yaml
+apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: objects.seedbed.seedbed-system.seedbed.dev
@@ -534,3 +645,78 @@ spec:
     namespaceSelector:
       matchLabels:
         kubernetes.io/metadata.name: "the-namespace"
+---
+# Source: seedbed/templates/admissionpolicy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: the-namespace.keys.seedbed.seedbed-system.seedbed.dev
+  labels:
+    app.kubernetes.io/name: seedbed
+    app.kubernetes.io/instance: seedbed
+    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: seedbed-0.4.0
+spec:
+  policyName: keys.seedbed.seedbed-system.seedbed.dev
+  validationActions: [Deny]
+  paramRef:
+    namespace: "the-namespace"
+    selector:
+      matchExpressions:
+        - key: seedbed.dev/content
+          operator: In
+          values: [ca, encryption, kept]
+    parameterNotFoundAction: Allow
+  matchResources:
+    namespaceSelector:
+      matchLabels:
+        kubernetes.io/metadata.name: "the-namespace"
+---
+# Source: seedbed/templates/admissionpolicy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: controlplane-copies.seedbed.seedbed-system.seedbed.dev
+  labels:
+    app.kubernetes.io/name: seedbed
+    app.kubernetes.io/instance: seedbed
+    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: seedbed-0.4.0
+spec:
+  policyName: controlplane-copies.seedbed.seedbed-system.seedbed.dev
+  validationActions: [Deny]
+  paramRef:
+    selector: {}
+    parameterNotFoundAction: Allow
+  matchResources:
+    namespaceSelector:
+      matchExpressions:
+        - key: kubernetes.io/metadata.name
+          operator: In
+          values: ["the-namespace"]
+---
+# Source: seedbed/templates/admissionpolicy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: etcdcluster-copies.seedbed.seedbed-system.seedbed.dev
+  labels:
+    app.kubernetes.io/name: seedbed
+    app.kubernetes.io/instance: seedbed
+    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: seedbed-0.4.0
+spec:
+  policyName: etcdcluster-copies.seedbed.seedbed-system.seedbed.dev
+  validationActions: [Deny]
+  paramRef:
+    selector: {}
+    parameterNotFoundAction: Allow
+  matchResources:
+    namespaceSelector:
+      matchExpressions:
+        - key: kubernetes.io/metadata.name
+          operator: In
+          values: ["the-namespace"]

@@ -5,8 +5,6 @@ image:
   tag: "the-tag"
   pullPolicy: Never
 replicas: 2
-admissionPolicy:
-  enabled: true
 
 # It has to repair a cluster whose network plugin or kube-proxy is broken.
 hostNetwork: true

@@ -111,6 +111,8 @@ events! {
     /// The operator has taken over a running cluster with a copy of its keys and membership record: from `seedbed up`, another
     /// seed, or a deleted object with the same name.
     TakenBack = Normal "Restoring" on "ControlPlane, EtcdCluster"
+    /// Somebody has deleted the Secret of a CA or key. The operator has recreated it from the kept copy.
+    KeyRecovered = Warning "Restoring" on "ControlPlane, EtcdCluster"
     /// Clients get another endpoint. The note names the Nodes that cannot follow, because they have no agent.
     EndpointChanged = Normal "Publishing" on "ControlPlane"
     /// A rotation or an extension of keys has reached its next phase, or its end.

@@ -4,6 +4,7 @@
 //! chooses the UID, which means that only an update can write it there. Whoever may only create Secrets cannot.
 
 mod kinds;
+mod succession;
 #[cfg(test)]
 mod tests;
 
@@ -109,8 +110,29 @@ impl Kept {
             .collect())
     }
 
+    /// The CAs and keys, which can never be made again.
+    pub fn keys(&self) -> impl Iterator<Item = &Secret> {
+        self.secrets
+            .iter()
+            .filter(|secret| is_irreplaceable(secret))
+    }
+
+    /// Names of the `owned` Secrets that have lost a key of this copy outside a rotation. Keys that no machine has answered
+    /// with do not count: taking an earlier cluster back replaces them.
+    pub fn overwritten(&self, owned: &BTreeMap<String, Secret>) -> Vec<String> {
+        let is_overwritten = |kept: &&Secret| {
+            let live = owned.get(&kept.name_any());
+            live.is_some_and(|live| !is_irreplaceable(live) || !succession::may_succeed(kept, live))
+        };
+        let used = self.keys().filter(|_| self.summary.has_run);
+        used.filter(is_overwritten)
+            .map(ResourceExt::name_any)
+            .collect()
+    }
+
     /// Brings the copy up to date with `object`, the Secrets that it owns, and its ledger. `brought` has CAs of the user.
-    /// Keys, ledger and versions that are missing now stay as they were: the copy may be the last place that has them.
+    /// Keys, ledger and versions that are missing now stay as they were, as do [`Self::overwritten`] keys: the copy may be the
+    /// last place that has them.
     pub fn following<K: Keyed>(
         self,
         object: &K,
@@ -118,10 +140,12 @@ impl Kept {
         brought: &[Secret],
         ledger: Option<String>,
     ) -> Self {
-        let lost = self.secrets.into_iter();
-        let lost = lost.filter(is_irreplaceable);
-        let lost = lost.filter(|secret| !owned.contains_key(&secret.name_any()));
-        let mut secrets: Vec<Secret> = owned.values().filter_map(stripped).chain(lost).collect();
+        let overwritten = self.overwritten(owned);
+        let is_taken = |name: &String| owned.contains_key(name) && !overwritten.contains(name);
+        let stays = |secret: &Secret| is_irreplaceable(secret) && !is_taken(&secret.name_any());
+        let taken = owned.values().filter(|live| is_taken(&live.name_any()));
+        let mut secrets: Vec<Secret> = taken.filter_map(stripped).collect();
+        secrets.extend(self.secrets.into_iter().filter(stays));
         secrets.sort_by_key(ResourceExt::name_any);
 
         let before = self.summary;

@@ -197,7 +197,7 @@ pub fn unprotected(
     (are_protected == [true, false]).then(|| {
         Finding::new(
             Cause::Unprotected,
-            format!("NodePool {name} can be deleted, although its ControlPlane cannot"),
+            format!("NodePool {name} lacks the annotation {ANNOTATION_PROTECTED}, which its ControlPlane has"),
         )
         .advise(
             format!("protect NodePool {name} from deletion"),

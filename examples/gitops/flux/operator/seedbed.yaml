@@ -35,5 +35,3 @@ spec:
     watchNamespaces: [clusters]
     delivery:
     - {namespace: clusters, sshSecretName: clusters-ssh}
-    admissionPolicy:
-      enabled: true

@@ -52,6 +52,27 @@ fn what_is_missing_now_stays_in_the_copy() {
 }
 
 #[test]
+fn a_key_that_machines_run_with_is_not_overwritten_in_the_copy() {
+    let ca = |key: &str| {
+        let (name, mut ca) = secret("prod-ca", "ca", &json!({}));
+        let entry = ("tls.key".to_owned(), ByteString(key.into()));
+        ca.data.get_or_insert_default().extend([entry]);
+        BTreeMap::from([(name, ca)])
+    };
+    let kept_key = |object: &ControlPlane| {
+        let first = Kept::default().following(object, &ca("first"), &[], None);
+        let second = first.following(object, &ca("second"), &[], None);
+        assert_eq!(second.secrets.len(), 1);
+        second.secrets[0].data.as_ref().unwrap()["tls.key"]
+            .0
+            .clone()
+    };
+    let running = prod(json!({"status": {"version": "v1.36.2"}}));
+    assert_eq!(kept_key(&running), b"first");
+    assert_eq!(kept_key(&prod(json!({}))), b"second");
+}
+
+#[test]
 fn no_request_to_remove_a_serving_machine_is_kept() {
     let kept = |annotations: Value| {
         let kept = Kept::default().following(&prod(json!({})), &published(&annotations), &[], None);
