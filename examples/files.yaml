@@ -37,7 +37,6 @@ spec:
       contentFrom:
         configMapKeyRef: {name: edge-kernel, key: inotify.conf}
     - path: /etc/containerd/certs.d/registry.example.net/hosts.toml
-      permissions: "0600"
       contentFrom:
         secretKeyRef: {name: edge-registry, key: hosts.toml}
     preCommands:

@@ -64,7 +64,7 @@ pub struct MachineFileSpec {
     #[schemars(length(min = 1, max = 1024))]
     #[x_kube(validation = rules::absolute_path("path"))]
     pub path: String,
-    /// Mode, four octal digits. Default "0644".
+    /// Mode, four octal digits. Default "0600" for content from a Secret, otherwise "0644".
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 3, max = 4))]
     #[x_kube(validation = rules::permissions())]

@@ -4,6 +4,7 @@
 mod futile;
 mod later_runs;
 mod refusals;
+mod secrets;
 mod several;
 mod sizes;
 mod spellings;

@@ -42,6 +42,7 @@ mod network;
 mod network_plugin;
 mod own_seed;
 mod pod_check;
+mod proxy;
 mod restores;
 mod reviews;
 mod rotation;

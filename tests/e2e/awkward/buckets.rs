@@ -20,16 +20,20 @@ pub fn locked_bucket_and_service(site: &Site) -> Result<()> {
     let (outside, inside) = (start("198.18.0.3:9000")?, start("10.0.0.3:9001")?);
     Servers::install_packages(jump, "tinyproxy")?;
     jump.shell_output(
-        "echo 'Allow 10.0.0.0/24' >>/etc/tinyproxy/tinyproxy.conf && systemctl restart tinyproxy",
+        r"printf 'Allow 10.0.0.0/24\nBasicAuth me made-up-pw\n' >>/etc/tinyproxy/tinyproxy.conf && systemctl restart tinyproxy",
     )?;
     servers[0].shell_output("ip route add unreachable 198.18.0.3")?;
     give_older_etcd(site)?;
-    site.run("seedbed init ubuntu@10.0.0.11 --proxy 10.0.0.3:8888 >first.yaml && fit-to-testbed first.yaml")?;
+    site.run("seedbed init ubuntu@10.0.0.11 --proxy me:made-up-pw@10.0.0.3:8888 >first.yaml && fit-to-testbed first.yaml")?;
 
     let mut locked = outside.spec();
     (locked["bucket"], locked["checksum"]) = ("locked".into(), true.into());
     let s3 = make_locked_bucket(site, &outside)?;
     backs_up(site, &outside, &locked)?;
+    let readable = site.run(
+        "cat cluster.yaml prod.seedbed/values.yaml && kubectl get deployments,controlplanes.seedbed.dev -A -o yaml",
+    )?;
+    ensure!(!readable.contains("made-up-pw"), "the proxy's password is readable");
     let newest = site.run("kubectl create configmap saved >/dev/null && seedbed backup now 2>/dev/null | cut -d' ' -f2")?;
     let file = format!("{s3}/clusters/prod/{newest}/capsule.age");
     let said = site.fails(&format!(

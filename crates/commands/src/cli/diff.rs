@@ -28,7 +28,7 @@ use crate::ops::{input, objects, plan};
 /// cluster. Nothing is written. A field that FILE does not have counts as not set.
 ///
 /// Prints a unified diff for each file of a machine and each object of the new cluster. Machines on which the
-/// same lines change are listed together. Private keys, tokens and the content of Secrets are masked; for a
+/// same lines change are listed together. Private keys, tokens, passwords and the content of Secrets are masked; for a
 /// certificate, you see what it is for. The last line names the machines that have to boot again to get the change.
 /// Others get it from their agents while they run, as `seedbed plan` shows.
 ///

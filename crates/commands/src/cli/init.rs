@@ -18,7 +18,7 @@ use seedbed_core::domain::KubeVersion;
 use seedbed_core::machine_config::script::Needs;
 use seedbed_core::versions;
 
-use self::draft::Cluster;
+use self::draft::{Cluster, Draft};
 use self::plugin::Plugin;
 use self::routes::Mirror;
 use self::server::Server;
@@ -28,6 +28,7 @@ use crate::context::Context;
 use crate::deliver::{self, Host};
 use crate::ops::apply;
 use crate::ops::identity::{self, Recipient};
+use crate::ops::state::{PROXY, State};
 
 /// Print a manifest for servers that you reach with SSH.
 ///
@@ -76,6 +77,10 @@ pub(super) struct Init {
     /// The machines' proxy for downloads, images and backups. Default: https_proxy in the first one's /etc/environment.
     #[arg(long, value_name = "URL")]
     proxy: Option<String>,
+
+    /// The state directory, which gets the password of a proxy. Default: NAME.seedbed.
+    #[arg(long, value_name = "DIR")]
+    state: Option<PathBuf>,
 
     /// A mirror from which containerd pulls the images of a registry. Can be given several times.
     #[arg(long = "registry-mirror", value_name = "REGISTRY=URL")]
@@ -171,11 +176,32 @@ pub(super) async fn init(
         control_plane: &servers[..args.hosts.len()],
         workers: &servers[args.hosts.len()..],
     };
-    let text = draft::manifest(&cluster, |about, text| context.advise(about, text))?;
-    let mut written = manifest::parse([Ok(("the manifest".to_owned(), text.clone().into()))])?;
+    let draft = draft::manifest(&cluster, |about, text| context.advise(about, text))?;
+    check(&draft, &args.namespace)?;
+    if let Some(secret) = &draft.proxy_secret {
+        save_proxy(context, &State::at(args.state, &name), secret)?;
+    }
+    Ok(out.write_all(draft.manifest.as_bytes())?)
+}
+
+/// Fails for what the operator or an API server would refuse.
+fn check(draft: &Draft, namespace: &str) -> Result<(), Box<dyn Error>> {
+    let texts = [&draft.manifest].into_iter().chain(&draft.proxy_secret);
+    let files = texts.map(|text| Ok(("the manifest".to_owned(), text.clone().into())));
+    let mut written = manifest::parse(files)?;
     written.default_agent_images();
     objects::resolve(&written)?;
-    written.set_namespace(&args.namespace);
-    apply::check(&written)?;
-    Ok(out.write_all(text.as_bytes())?)
+    written.set_namespace(namespace);
+    Ok(apply::check(&written)?)
+}
+
+fn save_proxy(context: &Context, state: &State, secret: &str) -> Result<(), Box<dyn Error>> {
+    state.save_proxy(secret)?;
+    let text = format!(
+        "the proxy's password is in {}, which Git ignores. seedbed up finds it there; give it to kubectl apply, render and \
+         plan with another -f",
+        state.file(PROXY).display()
+    );
+    context.say(state.cluster(), &text);
+    Ok(())
 }

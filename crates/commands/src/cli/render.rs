@@ -29,6 +29,7 @@ use super::machines::{self, Holder, PLACEHOLDER, RenderError, Rendered};
 use super::manifest::{self, Manifest};
 use super::objects::{self, Objects};
 use crate::context::Context;
+use crate::ops::files::hide_from_git;
 use crate::ops::manifest::title;
 use crate::ops::pki_folder::PkiFolder;
 use crate::ops::warnings;
@@ -62,7 +63,7 @@ use crate::ops::warnings;
 /// NAME-founding.json has the initial members of the etcd cluster and its token; for an EtcdCluster it is
 /// NAME-etcd-ledger.json. Once it exists, render never creates CAs again.
 ///
-/// The output has private keys, so render creates directories with mode 0700.
+/// The output has private keys, so render creates directories with mode 0700, and hides them from Git.
 #[derive(Args)]
 pub(super) struct Render {
     #[command(flatten)]
@@ -105,6 +106,9 @@ pub(super) fn render(
     let output = Output::open(path, names(&objects))?;
     let pki_path = args.pki.clone().unwrap_or_else(|| path.join(PKI));
     let (pki, now) = (PkiFolder::open(&pki_path)?, context.clock.now());
+    if args.pki.is_some() {
+        hide_from_git(&pki_path, &key_folders(&objects))?;
+    }
     pki.take_provided(&manifest)?;
     let token: Token = PLACEHOLDER.parse()?;
     let of_cas = RefCell::new(BTreeSet::new());
@@ -254,6 +258,14 @@ fn names(objects: &Objects) -> BTreeSet<String> {
         .chain(control_planes.map(|of| name("ControlPlane", &of.namespace, &of.name)))
         .chain(node_pools.map(|of| name("NodePool", &of.namespace, &of.name)))
         .collect()
+}
+
+/// Git's patterns for the objects' keys. The user's directory may have other files, which Git should see.
+fn key_folders(objects: &Objects) -> Vec<String> {
+    let control_planes = objects.control_planes.iter().map(|of| &of.name);
+    let etcd_clusters = objects.etcd_clusters.iter().map(|of| &of.name);
+    let names = control_planes.chain(etcd_clusters);
+    names.map(|name| format!("/{name}-*/")).collect()
 }
 
 fn kubeconfig(pki: &Path, control_plane: &ControlPlane) -> PathBuf {

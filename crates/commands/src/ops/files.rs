@@ -69,6 +69,26 @@ pub(crate) fn write_file(path: &Path, mode: u32, content: &[u8]) -> Result<(), F
     context("write", path, fs::rename(&new, path))
 }
 
+/// Adds the `patterns` that the `.gitignore` of this folder lacks.
+pub(crate) fn hide_from_git(folder: &Path, patterns: &[impl AsRef<str>]) -> Result<(), FileError> {
+    let path = folder.join(".gitignore");
+    let before = match fs::read_to_string(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
+        read => context("read", &path, read)?,
+    };
+    let mut lines = Vec::from_iter(before.lines());
+    let known = lines.len();
+    for pattern in patterns.iter().map(AsRef::as_ref) {
+        if !lines.contains(&pattern) {
+            lines.push(pattern);
+        }
+    }
+    if lines.len() == known {
+        return Ok(());
+    }
+    write_file(&path, 0o600, (lines.join("\n") + "\n").as_bytes())
+}
+
 /// Puts the folder `new` in the place of `old`, if there is one.
 pub(crate) fn replace_folder(new: &Path, old: &Path) -> Result<(), FileError> {
     let name = old.file_name().unwrap_or_default().to_string_lossy();

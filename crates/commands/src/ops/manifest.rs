@@ -19,7 +19,7 @@ use seedbed_core::domain::{list_items, show, unknown_fields, untrusted};
 use seedbed_core::json_text;
 use seedbed_core::objects::referenced::contents_of;
 use seedbed_core::resolve::fields::{Content, source_references};
-use seedbed_core::resolve::fields::{ContentRef, ReferencedData};
+use seedbed_core::resolve::fields::{ContentKind, ContentRef, ReferencedData};
 use seedbed_core::resolve::{control_plane, etcd_cluster, node_pool};
 use seedbed_core::yaml;
 use serde::Serialize;
@@ -324,6 +324,19 @@ impl Manifest {
                 .extend(promised.map(|name| (name, named(document))));
             self.skipped
                 .push(format!("{} is skipped; {why}", named(document)));
+        }
+        Ok(())
+    }
+
+    /// Adds those Secrets among `documents` that the objects refer to, and that the files lack.
+    pub(crate) fn add_missing_secrets(&mut self, documents: &[Value]) -> Result<(), ManifestError> {
+        let references = self.references();
+        for document in documents.iter().filter(|one| one["kind"] == "Secret") {
+            let name = text(document, "/metadata/name");
+            let is_wanted = |source: &ContentRef| source.kind == ContentKind::Secret && source.name == name;
+            if references.iter().any(is_wanted) && !self.secrets.contains_key(&name) {
+                self.add_content(document)?;
+            }
         }
         Ok(())
     }

@@ -2,6 +2,8 @@
 //!
 //! `operator.yaml` is what Helm renders from `values.yaml`. A test writes it, and fails if it is out of date.
 
+mod proxy;
+
 use std::error::Error;
 use std::time::Duration;
 
@@ -16,12 +18,12 @@ use seedbed_clients::runtime::own_cluster::OwnCluster;
 use seedbed_clients::workload::restarts::has_no_old_pods;
 use seedbed_core::crd::{self, all_crds};
 use seedbed_core::domain::{ControlPlane, HostPort, elements, show};
-use seedbed_core::machine::proxy;
 use seedbed_core::objects::names;
 use seedbed_core::resolve::control_plane::endpoint::{Endpoints, for_nodes};
 use seedbed_core::yaml;
 use serde_json::{Value, json};
 
+use self::proxy::{Proxy, SECRET_VERSION};
 pub(crate) use super::observe::operator::{NAMESPACE, RELEASE};
 use crate::deliver::Program;
 use crate::ops::cluster::Cluster;
@@ -105,20 +107,9 @@ impl<'a> Operator<'a> {
 
     /// The proxy of the machines, for backups, and the way to the API servers.
     fn variables(&self) -> Vec<Value> {
-        let file = self
-            .control_plane
-            .files
-            .iter()
-            .find(|file| file.path == proxy::PATH);
-        let variables = file
-            .map(|file| proxy::variables(&String::from_utf8_lossy(&file.content)))
-            .unwrap_or_default();
+        let mut variables = Proxy::of(self.control_plane).env();
+        variables.extend(OwnCluster::variables(self.control_plane));
         variables
-            .iter()
-            .filter_map(|one| one.split_once('='))
-            .map(|(name, value)| json!({"name": name, "value": value}))
-            .chain(OwnCluster::variables(self.control_plane))
-            .collect()
     }
 
     /// The chart's values, which Helm needs to take over.
@@ -134,12 +125,24 @@ impl<'a> Operator<'a> {
     }
 
     /// What the chart makes of those. The Deployment is the last: its presence says that everything else is there.
-    fn objects(&self) -> Result<Vec<Value>, Box<dyn Error>> {
+    async fn objects(&self, cluster: &Cluster<'_>) -> Result<Vec<Value>, Box<dyn Error>> {
+        let proxy = Proxy::of(self.control_plane);
+        let proxy_version = match proxy.secret() {
+            Some(_) => {
+                let read = async |client| Ok(proxy.secret_version(client).await?);
+                Some(cluster.wait(RELEASE, read).await?)
+            }
+            None => None,
+        };
         let mut objects =
             yaml::documents(&self.filled(include_str!("operator.yaml")), yaml::bounded())?;
         objects.retain(Value::is_object);
         objects.sort_by_key(|object| object["kind"] == "Deployment");
-        let pod = &mut objects.last_mut().ok_or("the chart is empty")?["spec"]["template"]["spec"];
+        let template = &mut objects.last_mut().ok_or("the chart is empty")?["spec"]["template"];
+        if let Some(version) = proxy_version {
+            template["metadata"]["annotations"][SECRET_VERSION] = version.into();
+        }
+        let pod = &mut template["spec"];
         pod["dnsPolicy"] = self.dns_policy.into();
         pod["containers"][0]["env"]
             .as_array_mut()
@@ -165,7 +168,7 @@ impl<'a> Operator<'a> {
         &self,
         cluster: &Cluster<'_>,
     ) -> Result<Installed, Box<dyn Error>> {
-        let wanted = self.objects()?.pop().unwrap_or_default();
+        let wanted = self.objects(cluster).await?.pop().unwrap_or_default();
         let look = async |client: Client| {
             let releases = ListParams::default().labels(&format!("owner=helm,name={RELEASE}"));
             let secrets = Api::<Secret>::namespaced(client.clone(), NAMESPACE);
@@ -242,8 +245,12 @@ impl<'a> Operator<'a> {
     pub(crate) async fn apply(&self, cluster: &Cluster<'_>) -> Result<(), Box<dyn Error>> {
         let upgrade = async |client| self.upgrade_deliveries(client).await;
         cluster.wait(RELEASE, upgrade).await?;
+        if let Some(secret) = Proxy::of(self.control_plane).secret() {
+            cluster.apply("seedbed/up", [secret]).await?;
+        }
+        let objects = self.objects(cluster).await?;
         cluster
-            .apply("helm", self.objects()?.into_iter().map(of_release))
+            .apply("helm", objects.into_iter().map(of_release))
             .await
     }
 
@@ -352,6 +359,7 @@ fn settings(deployment: &Value) -> Value {
         .filter(|one| one["name"].as_str().is_some_and(is_ours));
     json!([
         deployment["spec"]["replicas"],
+        deployment["spec"]["template"]["metadata"]["annotations"][SECRET_VERSION],
         pod["dnsPolicy"],
         pod["containers"][0]["image"],
         variables.collect::<Vec<_>>()

@@ -47,13 +47,14 @@ pub(crate) struct Site {
 }
 
 impl Site {
-    /// Reads nothing but the manifest, and connects to nothing.
+    /// Connects to nothing.
     pub(crate) fn new(mut manifest: Manifest, mut flags: Flags, ssh: Ssh) -> Result<Self> {
         let ([object], []) = (&manifest.control_planes[..], &manifest.etcd_clusters[..]) else {
             return Err("give one ControlPlane and no EtcdCluster; apply others to this cluster once it runs".into());
         };
         let state = State::at(flags.state.clone(), &object.name_any());
         flags.kubeconfig = Some(state.file(KUBECONFIG));
+        state.add_proxy_to(&mut manifest)?;
         manifest.set_namespace(&manifest.namespace().unwrap_or_else(|| "default".to_owned()));
         let mut hosts = Inventory::of_control_plane(&manifest.control_planes[0]).hosts;
         hosts.extend(

@@ -24,7 +24,9 @@ use serde_json::json;
 
 use super::Result;
 use super::access::Access;
-use super::files::{FileError, context, private_folder, remove_folder, replace_folder, write_file};
+use super::files::{
+    FileError, context, hide_from_git, private_folder, remove_folder, replace_folder, write_file,
+};
 use super::identity::{self, Recipient};
 use super::keys::Keys;
 use super::manifest::Manifest;
@@ -44,6 +46,16 @@ const MANIFESTS: &str = "manifests.txt";
 const SEEN: &str = "seen.json";
 /// Exists until an `up` has ended with the advice for a new directory.
 const FIRST_DAY: &str = ".first-day";
+/// The Secret with the password of a proxy, which `seedbed init` keeps out of the manifest.
+pub(crate) const PROXY: &str = "proxy.yaml";
+const NOT_FOR_GIT: [&str; 6] = [
+    "/kubeconfig",
+    "/pki",
+    "/.*pki",
+    "/seen.json",
+    "/proxy.yaml",
+    "/values.yaml",
+];
 
 pub(crate) struct State {
     path: PathBuf,
@@ -112,10 +124,7 @@ impl State {
         let busy = |_| format!("another seedbed uses {}; wait for it", self.path.display());
         lock.try_lock().map_err(busy)?;
         self.lock.get_or_init(|| lock);
-        if !self.file(".gitignore").exists() {
-            self.write(".gitignore", b"/kubeconfig\n/pki\n/.*pki\n")?;
-        }
-        Ok(())
+        Ok(hide_from_git(&self.path, &NOT_FOR_GIT)?)
     }
 
     /// Whether a command that still runs has locked it.
@@ -130,14 +139,23 @@ impl State {
     }
 
     pub(crate) fn note_seen(&self, seen: &Seen) -> Result<()> {
-        let ignored = fs::read_to_string(self.file(".gitignore")).unwrap_or_default();
-        if !ignored.contains(SEEN) {
-            self.write(
-                ".gitignore",
-                format!("{}\n/{SEEN}\n", ignored.trim_end()).as_bytes(),
-            )?;
-        }
+        hide_from_git(&self.path, &NOT_FOR_GIT)?;
         Ok(self.write(SEEN, &serde_json::to_vec(seen)?)?)
+    }
+
+    /// Stores the Secret of a proxy, as YAML.
+    pub(crate) fn save_proxy(&self, secret: &str) -> Result<()> {
+        self.lock()?;
+        Ok(self.write(PROXY, secret.as_bytes())?)
+    }
+
+    /// Adds the Secret of a proxy to a manifest that refers to it and lacks it.
+    pub(crate) fn add_proxy_to(&self, manifest: &mut Manifest) -> Result<()> {
+        let path = self.file(PROXY);
+        if path.exists() {
+            manifest.add_missing_secrets(&super::manifest::documents_in(&path)?)?;
+        }
+        Ok(())
     }
 
     pub(crate) fn path(&self) -> &Path {

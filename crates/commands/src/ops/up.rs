@@ -367,8 +367,9 @@ impl Up<'_> {
 
     /// Gives the operator the endpoint and the replicas that fit the cluster as it is now.
     async fn move_operator(&self, cluster: &Cluster<'_>) -> Result<()> {
+        // Git ignores them, so a colleague's directory gets them only here.
+        self.operator.save_values(&self.site.state)?;
         if self.operator.installed(cluster).await? == Installed::Outdated {
-            self.operator.save_values(&self.site.state)?;
             self.operator.install(cluster).await?;
         }
         Ok(())

@@ -71,6 +71,8 @@ pub struct Account {
     pub disk_pressure: bool,
     /// [`MachineReport::installed_kubelet`].
     pub installed_kubelet: Option<KubeVersion>,
+    /// Paths of the host files that all users can read now, and that are to stay as they are but for that.
+    pub restricted: Vec<String>,
 }
 
 /// What the agent of each machine has reported, or why it has not.
@@ -224,6 +226,7 @@ impl Wanted {
             cgroup_v1: report.cgroup_v1,
             disk_pressure: report.disk_pressure,
             installed_kubelet: report.installed_kubelet,
+            restricted: report.restricted(&self.files),
         };
         self.compare_notes(report, &mut account);
         Ok(account)

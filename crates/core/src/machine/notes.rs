@@ -117,6 +117,18 @@ impl MachineReport {
         self.files.iter().find(|file| file.path == path)
     }
 
+    /// See [`Account::restricted`](super::Account::restricted).
+    pub(super) fn restricted(&self, wanted: &[Arc<WantedFile>]) -> Vec<String> {
+        const OTHERS_READ: u32 = 0o004;
+        let restricted = |note: &Arc<WantedFile>| {
+            let path = host_file(&note.path).filter(|_| note.mode & OTHERS_READ == 0)?;
+            let present = self.file(&note.path)?;
+            (present.mode & OTHERS_READ != 0 && present.sha256 == note.sha256)
+                .then(|| path.to_owned())
+        };
+        wanted.iter().filter_map(restricted).collect()
+    }
+
     /// This report without what `preCommands` have done to files. Once another version of such a file is wanted, it counts as
     /// edited, because the commands will not run again.
     pub(super) fn before_commands(&self, wanted: &[Arc<WantedFile>]) -> Cow<'_, Self> {

@@ -13,6 +13,12 @@ pub fn drop_in(url: &str, exempt: &str) -> String {
     )
 }
 
+/// Whether the URL of a proxy names a user, and perhaps a password.
+#[doc(hidden)]
+pub fn has_login(url: &str) -> bool {
+    url.contains('@')
+}
+
 /// The variables in it, as `NAME=value`.
 pub fn variables(drop_in: &str) -> Vec<String> {
     let settings = drop_in

@@ -278,7 +278,14 @@ impl<'a> MachineGroup<'a> {
             let of_host = self.obstacle_on_host(account, change.is_none());
             obstacle = obstacle.or(of_host.map(Cause::from));
         }
+        let mut restricted = machine
+            .account()
+            .into_iter()
+            .flat_map(|account| &account.restricted);
         Worker {
+            restricted_file: restricted
+                .find(|path| self.hosts.has_default_mode(path))
+                .cloned(),
             name: machine.name.to_string(),
             wanted: machine.revisions.published.map(str::to_owned),
             node: machine.node.map(|node| WorkerNode {

@@ -7,6 +7,7 @@ use similar::{ChangeTag, TextDiff};
 
 use crate::cli::printable;
 use crate::ops::compare::stand_ins::{MASK, embedded};
+use crate::ops::credentials;
 
 /// Context lines around a change.
 const CONTEXT: usize = 3;
@@ -62,8 +63,18 @@ fn readable(content: &[u8]) -> String {
         let hash = sha256_hex(content);
         return format!("<{} bytes, SHA-256 {hash}>\n", content.len());
     };
-    let line = |line: &str| embedded(line).unwrap_or_else(|| line.to_owned());
-    text.split_inclusive('\n').map(line).collect()
+    let lines = text.split_inclusive('\n');
+    let before = std::iter::once("").chain(lines.clone());
+    let line = |(before, line)| embedded(line).unwrap_or_else(|| with_named_masked(before, line));
+    before.zip(lines).map(line).collect()
+}
+
+fn with_named_masked(before: &str, line: &str) -> String {
+    let mut masked = line.to_owned();
+    if let Some(start) = credentials::start_of_named(before, line) {
+        masked.insert(start, MASK);
+    }
+    masked
 }
 
 fn shown(line: &str, masked: &str) -> String {
@@ -71,6 +82,7 @@ fn shown(line: &str, masked: &str) -> String {
         Some((plain, _)) => (plain, masked),
         None => (line, ""),
     };
+    let plain = credentials::replaced(plain, "<masked>");
     // Tabs stay, because they hide nothing.
     let plain: Vec<String> = plain.split('\t').map(printable).collect();
     plain.join("\t") + secret
@@ -93,6 +105,30 @@ mod tests {
         );
         let binary = hunks(&[0xff, 0], &[0xff, 1]).unwrap().changes;
         assert!(binary.starts_with("-<2 bytes, SHA-256 "), "{binary}");
+    }
+
+    #[test]
+    fn passwords_are_masked_by_their_form_or_their_name() {
+        for (lines, shown) in [
+            (
+                "Environment=HTTPS_PROXY=http://me:pw1@proxy:3128\n",
+                "+Environment=HTTPS_PROXY=http://<masked>@proxy:3128\n",
+            ),
+            ("  password = \"pw1\"\n", "+  password = <masked>\n"),
+            (
+                "- --oidc-client-secret=pw1\n",
+                "+- --oidc-client-secret=<masked>\n",
+            ),
+            ("- name: API_TOKEN\n  value: pw1\n", "+  value: <masked>\n"),
+            ("- --tls-private-key-file=/pki/a.key\n", "=/pki/a.key\n"),
+            ("- name: GOGC\n  value: pw\n", "+  value: pw\n"),
+        ] {
+            let added = text("", lines);
+            assert!(added.ends_with(shown), "{added}");
+            let changed = text(lines, &lines.replace("pw1", "pw2"));
+            assert_eq!(changed.is_empty(), !lines.contains("pw1"), "{changed}");
+            assert!(!changed.contains("pw"), "{changed}");
+        }
     }
 
     #[test]

@@ -10,13 +10,15 @@ use seedbed_core::builtin::{self, POLICY_MODULE};
 use seedbed_core::crd::{BuiltinName, Preset, preset};
 use seedbed_core::domain::{KubeVersion, show};
 use seedbed_core::objects::names::ANNOTATION_PROTECTED;
+use seedbed_core::yaml::to_block_yaml;
 use serde_json::json;
 
 use super::plugin::{self, Plugin};
-use super::routes::{self, File, Mirror};
+use super::routes::{self, File, Mirror, SECRET_KEY};
 use super::server::Server;
 use crate::deliver::firewall::{Rules, is_public};
 use crate::deliver::{READ_ONLY_USR, grouped};
+use crate::ops::state::PROXY;
 
 #[cfg(test)]
 mod tests;
@@ -60,11 +62,17 @@ impl Machine<'_> {
     }
 }
 
+pub(super) struct Draft {
+    pub manifest: String,
+    /// The Secret that the manifest refers to if the proxy has a password. People commit the manifest.
+    pub proxy_secret: Option<String>,
+}
+
 /// The manifest, or why a server cannot be in it. `note` gets what the user should know about one.
 pub(super) fn manifest(
     cluster: &Cluster<'_>,
     mut note: impl FnMut(&str, &str),
-) -> Result<String, Box<dyn Error>> {
+) -> Result<Draft, Box<dyn Error>> {
     let machines = cluster.machines(&mut note)?;
     let (serving, workers) = machines.split_at(cluster.control_plane.len());
     let [pods, services] = cluster.ranges(
@@ -93,16 +101,8 @@ pub(super) fn manifest(
         writeln!(text, "  replicas: {replicas}")?;
     }
     cluster.list(&mut text, serving, true);
-    if pods != preset::POD_CIDR {
-        writeln!(
-            text,
-            "  # These cannot change later. They must not overlap any network that pods have to reach.\n  \
-             network:\n    podCIDRs: [{}]\n    serviceCIDRs: [{}]",
-            scalar(pods),
-            scalar(services)
-        )?;
-    }
-    settings(&mut text, serving, &files);
+    text += &network(pods, services);
+    cluster.settings(&mut text, serving, &files);
     text.push_str("  # Hourly, encrypted, on these machines. To keep one elsewhere: seedbed backup now --output DIR\n  backup:\n    recipients:\n");
     for recipient in cluster.recipients {
         writeln!(text, "    - {}", scalar(recipient))?;
@@ -121,7 +121,7 @@ pub(super) fn manifest(
         let pool = head("NodePool", &scalar(&format!("{}-workers", cluster.name)));
         writeln!(text, "---\n{pool}  controlPlaneRef:\n    name: {name}")?;
         cluster.list(&mut text, workers, false);
-        settings(&mut text, workers, &files);
+        cluster.settings(&mut text, workers, &files);
     }
     if !matches!(cluster.plugin, Plugin::Flannel) {
         note(
@@ -129,7 +129,10 @@ pub(super) fn manifest(
             &format!("its network plugin has to give pods addresses in {pods}"),
         );
     }
-    Ok(text + &addon.document)
+    Ok(Draft {
+        manifest: text + &addon.document,
+        proxy_secret: cluster.proxy_secret(&files)?,
+    })
 }
 
 const FOR_WORKERS: &str = "  # The workers take the pods and the traffic of load balancers.
@@ -369,6 +372,56 @@ impl<'a> Cluster<'a> {
             .collect())
     }
 
+    /// `<name>-proxy` is the CA of the front proxy.
+    fn proxy_secret_name(&self) -> String {
+        format!("{}-http-proxy", self.name)
+    }
+
+    fn proxy_secret(&self, files: &[File]) -> Result<Option<String>, Box<dyn Error>> {
+        let Some(file) = files.iter().find(|file| file.is_secret) else {
+            return Ok(None);
+        };
+        Ok(Some(to_block_yaml(&json!({
+            "apiVersion": "v1",
+            "kind": "Secret",
+            "metadata": {"name": self.proxy_secret_name(), "namespace": self.namespace},
+            "stringData": {SECRET_KEY: file.content},
+        }))?))
+    }
+
+    /// Writes what these machines need beyond the preset.
+    fn settings(&self, text: &mut String, machines: &[Machine<'_>], files: &[File]) {
+        if machines
+            .iter()
+            .any(|machine| machine.server.facts.has_cgroup_v1)
+        {
+            text.push_str("  kubelet:\n    config:\n      failCgroupV1: false\n");
+        }
+        text.extend((!files.is_empty()).then_some("  machineConfig:\n    files:\n"));
+        for file in files {
+            let _ = writeln!(
+                text,
+                "    - path: {}\n      permissions: \"0600\"",
+                json!(file.path)
+            );
+            if file.is_secret {
+                let name = scalar(&self.proxy_secret_name());
+                let _ = writeln!(
+                    text,
+                    "      # seedbed init has written this Secret to {PROXY} in the state directory.\n      \
+                     contentFrom:\n        secretKeyRef: {{name: {name}, key: {SECRET_KEY}}}"
+                );
+            } else {
+                text.push_str("      content: |\n");
+                text.extend(
+                    file.content
+                        .lines()
+                        .flat_map(|line| ["        ", line, "\n"]),
+                );
+            }
+        }
+    }
+
     /// Writes `spec.machines`.
     fn list(&self, text: &mut String, machines: &[Machine<'_>], serves: bool) {
         text.push_str("  machines:\n");
@@ -397,20 +450,17 @@ impl<'a> Cluster<'a> {
     }
 }
 
-/// Writes what a ControlPlane and a NodePool have alike.
-fn settings(text: &mut String, machines: &[Machine<'_>], files: &[File]) {
-    if machines.iter().any(|it| it.server.facts.has_cgroup_v1) {
-        text.push_str("  kubelet:\n    config:\n      failCgroupV1: false\n");
+/// The lines of `spec.network`, unless the preset has these ranges.
+fn network(pods: &str, services: &str) -> String {
+    if pods == preset::POD_CIDR {
+        return String::new();
     }
-    text.extend((!files.is_empty()).then_some("  machineConfig:\n    files:\n"));
-    for (path, content) in files {
-        let _ = writeln!(
-            text,
-            "    - path: {}\n      permissions: \"0600\"\n      content: |",
-            json!(path)
-        );
-        text.extend(content.lines().flat_map(|line| ["        ", line, "\n"]));
-    }
+    format!(
+        "  # These cannot change later. They must not overlap any network that pods have to reach.\n  \
+         network:\n    podCIDRs: [{}]\n    serviceCIDRs: [{}]\n",
+        scalar(pods),
+        scalar(services)
+    )
 }
 
 /// Any text as a YAML scalar that may stand in brackets, too. Names and IPv4 addresses go without quotes.

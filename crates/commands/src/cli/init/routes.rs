@@ -8,8 +8,15 @@ use seedbed_core::machine::proxy;
 
 use super::server::Server;
 
-/// Path and content.
-pub(super) type File = (String, String);
+/// The key of a [`File`] in its Secret.
+pub(super) const SECRET_KEY: &str = "proxy.conf";
+
+pub(super) struct File {
+    pub path: String,
+    pub content: String,
+    /// It has a password, so it goes into a Secret outside the manifest.
+    pub is_secret: bool,
+}
 
 /// A URL that can stand in a unit of systemd and in TOML as it is.
 fn is_url(text: &str) -> bool {
@@ -92,10 +99,11 @@ pub(super) fn proxy(url: &str, exempt: &[String]) -> Result<File, String> {
     if !is_url(&url) {
         return Err("the proxy is no URL such as http://proxy.example.net:3128; correct --proxy, and write special characters of a password as %40".to_owned());
     }
-    Ok((
-        proxy::PATH.to_owned(),
-        proxy::drop_in(&url, &format!("{},{}", LOCAL.join(","), exempt.join(","))),
-    ))
+    Ok(File {
+        path: proxy::PATH.to_owned(),
+        content: proxy::drop_in(&url, &format!("{},{}", LOCAL.join(","), exempt.join(","))),
+        is_secret: proxy::has_login(&url),
+    })
 }
 
 #[derive(Clone, Debug)]
@@ -142,5 +150,10 @@ pub(super) fn mirrors(all: &[Mirror]) -> Vec<File> {
             .or_default();
         *content += &format!("[host.\"{url}\"]\ncapabilities = [\"pull\", \"resolve\"]\n{whole}");
     }
-    files.into_iter().collect()
+    let file = |(path, content)| File {
+        path,
+        content,
+        is_secret: false,
+    };
+    files.into_iter().map(file).collect()
 }

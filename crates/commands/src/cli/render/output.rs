@@ -15,8 +15,8 @@ use serde::{Deserialize, Serialize};
 
 use super::change;
 use crate::ops::files::{
-    FileError, context, make_folder, private_folder, remove, remove_folder, replace_folder,
-    set_mode, write_file,
+    FileError, context, hide_from_git, make_folder, private_folder, remove, remove_folder,
+    replace_folder, set_mode, write_file,
 };
 
 /// Name of the record.
@@ -224,6 +224,7 @@ impl Output {
             objects,
         };
         output.write_record(&output.record.paths)?;
+        hide_from_git(folder, &["*"])?;
         Ok(output)
     }
 

@@ -7,22 +7,15 @@ use serde_json::Value;
 use similar::{ChangeTag, TextDiff};
 
 use super::fields::Field;
-use crate::ops::credentials;
+use crate::ops::credentials::{self, names_a_secret};
 
 const HIDDEN: &str = "(hidden)";
-/// In the name of an argument, a variable or a key.
-const SECRET_WORDS: [&str; 6] = ["password", "passwd", "secret", "token", "credential", "key"];
 /// A text with one of these has secrets on lines that do not say so.
 const SECRET_TEXTS: [&str; 3] = ["PRIVATE KEY", "Secret\n", "\"Secret\""];
 /// Most bytes of a value or a line, and most changed lines of a text.
 const LONGEST: usize = 1000;
 const LINES: usize = 12;
 const PATIENCE: Duration = Duration::from_secs(2);
-
-fn names_a_secret(name: &str) -> bool {
-    let name = name.to_lowercase();
-    SECRET_WORDS.iter().any(|word| name.contains(word))
-}
 
 /// Files and commands are where people put a machine's credentials.
 fn is_hidden(title: &str, field: &Field) -> bool {

@@ -236,7 +236,7 @@ fn files(
             let message = format!("{} is written twice; remove one", show(&file.path));
             checker.invalid(format!("{at}.path"), message);
         }
-        let mode = permissions(checker, &at, file.permissions.as_deref());
+        let mode = permissions(checker, &at, &file);
         let owner = owner(checker, &at, file.owner.clone());
         let content = content(checker, &at, &file, contents);
         if let (Some(mode), Some(content)) = (mode, content) {
@@ -262,8 +262,11 @@ fn size(file: &MachineFileSpec, contents: &ReferencedData) -> usize {
     inline.chain(referred).sum()
 }
 
-fn permissions(checker: &mut Checker, at: &str, given: Option<&str>) -> Option<u32> {
-    let text = given.unwrap_or("0644");
+fn permissions(checker: &mut Checker, at: &str, file: &MachineFileSpec) -> Option<u32> {
+    let mut sources = file.content_from.iter();
+    let is_secret = sources.any(|source| source.secret_key_ref.is_some());
+    let default = if is_secret { "0600" } else { "0644" };
+    let text = file.permissions.as_deref().unwrap_or(default);
     let digits = matches!(text.len(), 3 | 4) && text.bytes().all(|b| matches!(b, b'0'..=b'7'));
     let mode = u32::from_str_radix(text, 8).ok().filter(|_| digits);
     if mode.is_none() {

@@ -92,6 +92,12 @@ impl Hosts<'_> {
         }
     }
 
+    /// Whether the spec has this file, and leaves its mode to Seedbed.
+    pub(super) fn has_default_mode(&self, path: &str) -> bool {
+        let mut files = self.files.iter();
+        files.any(|file| file.path == path && file.permissions.is_none())
+    }
+
     /// What restarts when this host file changes.
     fn readers(&self, path: &str) -> Vec<FileReader> {
         let file = self.files.iter().find(|file| file.path == path);

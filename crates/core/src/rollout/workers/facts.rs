@@ -67,6 +67,8 @@ pub struct Worker {
     pub change: Option<KubeletChange>,
     /// Edited files that this change overwrites.
     pub edits: Option<Edits>,
+    /// A file that Seedbed's default mode is about to close to other users.
+    pub restricted_file: Option<String>,
     /// Why it cannot get what it lacks.
     pub obstacle: Option<Cause>,
     /// The last change that its agent was given, or why that is unknown.

@@ -6,7 +6,7 @@ use super::facts::{Facts, Worker};
 use crate::bounds::Bound;
 use crate::conditions::{Cause, Reason};
 use crate::crd::{ChangingWorker, PlannedWorker, RolloutApproval, RolloutClass, WorkerPlan};
-use crate::domain::untrusted;
+use crate::domain::{show, untrusted};
 use crate::machine::KubeletChange;
 use crate::rollout::class::class_of;
 use crate::rollout::drain::Drain;
@@ -129,6 +129,13 @@ impl Facts {
         let mut due = self.workers.iter().filter(|worker| worker.is_due());
         if let Some(worker) = due.find(|worker| is_kept(worker, plan)) {
             return Some(format!("the release of {} was taken back", worker.name));
+        }
+        let mut due = self.workers.iter().filter(|worker| worker.is_due());
+        if let Some(path) = due.find_map(|worker| worker.restricted_file.as_deref()) {
+            return Some(format!(
+                "only its owner will be able to read {}, unless you set its permissions",
+                show(path)
+            ));
         }
         let is_manual = self.approval == RolloutApproval::Manual;
         is_manual.then(|| "spec.rollout.approval is Manual".to_owned())

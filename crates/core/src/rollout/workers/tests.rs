@@ -52,6 +52,7 @@ fn worker(name: &str, change: &KubeletChange) -> Worker {
             registered: None,
         }),
         release_requested: false,
+        restricted_file: None,
         change: Some(change.clone()),
         edits: None,
         obstacle: None,

@@ -45,7 +45,9 @@ fn drafted(
     change(usual, &mut |cluster| {
         text = manifest(&cluster, |_, text| notes += text).map_err(|error| error.to_string())
     });
-    let mut written = manifest::parse([Ok((String::new(), text?.into()))]).unwrap();
+    let draft = text?;
+    let texts = [draft.manifest].into_iter().chain(draft.proxy_secret);
+    let mut written = manifest::parse(texts.map(|text| Ok((String::new(), text.into())))).unwrap();
     written.default_agent_images();
     assert_eq!(objects::resolve(&written).unwrap().node_pools.len(), 1);
     Ok((written, notes))
@@ -187,7 +189,9 @@ fn a_proxy_and_mirrors_reach_servers_and_workers() {
         files,
         json!(written.node_pools[0].spec)["machineConfig"]["files"]
     );
-    let variables = proxy::variables(files[0]["content"].as_str().unwrap());
+    assert!(!files.to_string().contains("me:a"), "{files}");
+    let drop_in = &written.secrets["123-http-proxy"].data.as_ref().unwrap()[SECRET_KEY];
+    let variables = proxy::variables(str::from_utf8(&drop_in.0).unwrap());
     assert_eq!(variables[1], "HTTPS_PROXY=http://me:a%40b@proxy:3128");
     assert!(
         variables[2].ends_with(",172.28.0.0/16,172.29.0.0/16,192.168.56.0/24,api.example.net"),
