@@ -9,7 +9,7 @@ use testbed::checkout;
 use testbed::wait::block_until;
 
 use crate::endpoints::{virtual_ip_ends, worker_reaches_the_api};
-use crate::site::{Site, Steps, UP, on_servers};
+use crate::site::{Site, Steps, UP, UP_AGREED, on_servers};
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads::{
     application_works, is_healthy, no_pod_was_blamed, start_application, without_failed_calls,
@@ -89,14 +89,14 @@ fn policies(site: &Site) -> Result<()> {
 fn changed_endpoint(site: &Site) -> Result<()> {
     without_failed_calls(site, || {
         site.run("sed -i 's/^    host: .*/    host: 10.0.0.12/; s/^    virtualIP:/    nodeLocal:/' cluster.yaml")?;
-        tell("cilium", &site.run(UP)?);
+        tell("cilium", &site.run(UP_AGREED)?);
         block_until("the status to name Cilium", MACHINES_LIMIT, || {
             site.run("seedbed status prod | grep 'DaemonSet kube-system/cilium'")
         })?;
         site.holder()?;
 
         site.run(r#"sed -i 's/value: "10.0.0.10"/value: "127.0.0.1"/; s/value: "6443"/value: "7445"/' cluster.yaml"#)?;
-        tell("cilium", &site.run(UP)?);
+        tell("cilium", &site.run(UP_AGREED)?);
         virtual_ip_ends(site, "10.0.0.12")?;
         worker_reaches_the_api(site)
     })

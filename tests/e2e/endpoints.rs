@@ -3,7 +3,7 @@
 use anyhow::Result;
 use testbed::wait::block_until;
 
-use crate::site::{Site, UP};
+use crate::site::{Site, UP_AGREED};
 use crate::stage::MACHINES_LIMIT;
 
 pub const PUBLISHED: &str =
@@ -34,7 +34,7 @@ pub fn replace_servers(address: &str) -> String {
 
 pub fn with_endpoint(endpoint: &str) -> String {
     format!(
-        r"sed -i '/^  endpoint:/d; s/^  replicas: 3/&\n  endpoint: {endpoint}/' cluster.yaml && time {UP}"
+        r"sed -i '/^  endpoint:/d; s/^  replicas: 3/&\n  endpoint: {endpoint}/' cluster.yaml && time {UP_AGREED}"
     )
 }
 

@@ -16,6 +16,8 @@ use crate::journey::Step;
 use crate::stage::{MACHINES_LIMIT, tell};
 
 pub const UP: &str = "seedbed up -f cluster.yaml";
+/// For a manifest with removals or other marked changes. These tests have no terminal.
+pub const UP_AGREED: &str = "seedbed up -f cluster.yaml --yes";
 pub const PLANS: &str = "seedbed plan prod -n clusters && seedbed plan prod-workers -n clusters";
 pub const KUBECONFIG: &str = "/root/prod.seedbed/kubeconfig";
 /// The objects of `init`'s manifest, as kubectl names them.

@@ -107,7 +107,11 @@ fn dead_endpoint(site: &Site) -> Result<()> {
 /// One edit replaces all three servers, and the endpoint with them.
 fn replaced_servers(site: &Site) -> Result<()> {
     site.run(&replace_servers("10.0.N.10"))?;
-    tell("subnets", &site.run(&format!("time {UP}"))?);
+    // Only a person in a terminal may agree to a manifest that keeps no server.
+    tell(
+        "subnets",
+        &site.run(&format!("time echo y | script -qec '{UP}' /dev/null"))?,
+    );
     site.servers.servers[..3]
         .iter()
         .try_for_each(Machine::power_off)?;

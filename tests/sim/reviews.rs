@@ -82,11 +82,13 @@ fn a_colleagues_stale_file_is_shown_and_needs_a_yes() {
         );
 
         let (has_worked, said) = user.tries(THEIRS, Answers::Nobody).await;
-        assert!(
-            has_worked && generation(user) != before && !said.contains("question"),
-            "{said}"
-        );
-        assert_says(&said, &[review]);
+        assert!(!has_worked && generation(user) == before, "{said}");
+        assert_says(&said, &[review, "no terminal to ask", "add --yes"]);
+
+        let (has_worked, output) = user
+            .tries(&format!("{THEIRS} --yes"), Answers::Nobody)
+            .await;
+        assert!(has_worked && generation(user) != before, "{output}");
     });
 }
 

@@ -8,7 +8,7 @@ use testbed::rootfs::addons::{FLANNEL, METRICS_SERVER};
 use testbed::wait::block_until;
 
 use super::{edit, list};
-use crate::site::{CONTROL_PLANE, POOL, Site, UP};
+use crate::site::{CONTROL_PLANE, POOL, Site, UP_AGREED};
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads::without_failed_calls;
 
@@ -36,7 +36,7 @@ pub fn missing_image(site: &Site) -> Result<()> {
             site,
             &json!({"kubelet": {"config": {"serverTLSBootstrap": true}}}),
         )?;
-        tell("addons", &site.run(UP)?);
+        tell("addons", &site.run(UP_AGREED)?);
         site.awaits_rollouts(&[CONTROL_PLANE, POOL])?;
         site.run(&site.finds("AddonUnready", None)?)?;
         tell("addons", &site.run("seedbed status")?);
@@ -45,7 +45,7 @@ pub fn missing_image(site: &Site) -> Result<()> {
             FLANNEL.version,
             &[("metrics-server", METRICS_SERVER.version)],
         )?;
-        site.run(UP)?;
+        site.run(UP_AGREED)?;
         are_served(site)
     })
 }

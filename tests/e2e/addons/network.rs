@@ -11,7 +11,7 @@ use testbed::rootfs::addons::{FLANNEL, NETWORK_POLICIES, OLD_FLANNEL};
 use testbed::wait::block_until;
 
 use super::{edit, list};
-use crate::site::{Site, UP};
+use crate::site::{Site, UP, UP_AGREED};
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads::{init_with_a_worker, start_application, without_failed_calls};
 
@@ -43,7 +43,7 @@ pub fn from_a_config_map(site: &Site) -> Result<()> {
     without_failed_calls(site, || {
         for version in [OLD_FLANNEL.version, FLANNEL.version] {
             list(site, version, &[])?;
-            tell("addons", &site.run(UP)?);
+            tell("addons", &site.run(UP_AGREED)?);
             ensure!(
                 pods_of(site, version)? == 4,
                 "up has not waited for {version}"
@@ -68,13 +68,13 @@ pub fn broken_version(site: &Site) -> Result<()> {
     }
     without_failed_calls(site, || {
         list(site, broken, &[])?;
-        tell("addons", &site.fails(UP)?);
+        tell("addons", &site.fails(UP_AGREED)?);
         ensure!(
             pods_of(site, broken)? == 1 && pods_of(site, FLANNEL.version)? == 3,
             "it has not stopped at one Node"
         );
         list(site, FLANNEL.version, &[])?;
-        site.run(UP)?;
+        site.run(UP_AGREED)?;
         ensure!(pods_of(site, FLANNEL.version)? == 4);
         Ok(())
     })
@@ -107,7 +107,7 @@ pub fn load_balancers(site: &Site) -> Result<()> {
     };
     ensure!(excluded()? == "3", "the default has changed");
     edit(site, &json!({"excludeFromLoadBalancers": false}))?;
-    site.run(UP)?;
+    site.run(UP_AGREED)?;
     ensure!(excluded()? == "0");
     Ok(())
 }

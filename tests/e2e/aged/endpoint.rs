@@ -7,7 +7,7 @@ use testbed::clients::{Changes, SOME};
 use crate::endpoints::{
     PUBLISHED, add_servers, virtual_ip_ends, with_endpoint, worker_reaches_the_api,
 };
-use crate::site::{POOL, Site, UP};
+use crate::site::{POOL, Site, UP_AGREED};
 use crate::stage::tell;
 use crate::workloads::{application_works, without_failed_calls};
 
@@ -43,12 +43,12 @@ pub fn wrong_endpoint(site: &Site) -> Result<()> {
     without_failed_calls(site, || {
         set_endpoint(site, &json!({"host": "10.0.0.99", "virtualIP": null}))?;
         site.refuses(
-            UP,
+            UP_AGREED,
             &["keep 10.0.0.10:6443", "no connection at 10.0.0.99:6443"],
         )?;
         site.awaits(PUBLISHED, "10.0.0.10 true")?;
         set_endpoint(site, &json!({"host": "10.0.0.10", "virtualIP": {}}))?;
-        site.run(UP)
+        site.run(UP_AGREED)
     })?;
     load.end()?.check_nothing_failed(Changes::rollouts(0))
 }
@@ -57,7 +57,7 @@ pub fn node_local_endpoint(site: &Site) -> Result<()> {
     let endpoint = json!({"host": "10.0.0.12", "virtualIP": null, "nodeLocal": {}});
     without_failed_calls(site, || {
         set_endpoint(site, &endpoint)?;
-        tell("aged", &site.run(UP)?);
+        tell("aged", &site.run(UP_AGREED)?);
         virtual_ip_ends(site, "10.0.0.12")?;
         site.server(4)
             .shell_output("grep 'server: https://127.0.0.1:7445' /etc/kubernetes/kubelet.conf")?;

@@ -11,7 +11,7 @@ use testbed::s3::{self, S3};
 use testbed::servers::Servers;
 use testbed::wait::block_until;
 
-use crate::site::{Site, UP};
+use crate::site::{Site, UP_AGREED};
 use crate::stage::MACHINES_LIMIT;
 
 pub fn locked_bucket_and_service(site: &Site) -> Result<()> {
@@ -33,7 +33,10 @@ pub fn locked_bucket_and_service(site: &Site) -> Result<()> {
     let readable = site.run(
         "cat cluster.yaml prod.seedbed/values.yaml && kubectl get deployments,controlplanes.seedbed.dev -A -o yaml",
     )?;
-    ensure!(!readable.contains("made-up-pw"), "the proxy's password is readable");
+    ensure!(
+        !readable.contains("made-up-pw"),
+        "the proxy's password is readable"
+    );
     let newest = site.run("kubectl create configmap saved >/dev/null && seedbed backup now 2>/dev/null | cut -d' ' -f2")?;
     let file = format!("{s3}/clusters/prod/{newest}/capsule.age");
     let said = site.fails(&format!(
@@ -98,7 +101,7 @@ fn backs_up(site: &Site, server: &S3, bucket: &Value) -> Result<()> {
     let manifest = site.servers.laptop.file("/root/cluster.yaml");
     let text = fs::read_to_string(&manifest)?;
     fs::write(manifest, format!("{text}---\n{}\n", server.secret()))?;
-    site.run(UP)?;
+    site.run(UP_AGREED)?;
     block_until("a backup", MACHINES_LIMIT, || {
         site.run("seedbed backup now").map(drop)
     })

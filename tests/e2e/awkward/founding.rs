@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use testbed::wait::{Hopeless, block_until};
 
-use crate::site::{Site, UP};
+use crate::site::{Site, UP_AGREED};
 use crate::stage::{MACHINES_LIMIT, tell, version};
 use crate::workloads::{init_with_a_worker, start_application};
 
@@ -72,7 +72,7 @@ pub fn failed_founding(site: &Site) -> Result<()> {
         },
     )?;
     tell("awkward", &site.run("kill $(cat pid); cat said")?);
-    site.run(UP)?;
+    site.run(UP_AGREED)?;
     site.run("kubectl -n kube-system get deployment coredns -o jsonpath={.status.readyReplicas} | grep .")?;
     start_application(site)
 }

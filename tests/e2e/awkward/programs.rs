@@ -8,7 +8,7 @@ use testbed::build::{self, NEXT_CONTAINERD};
 use testbed::servers::APPROVE;
 use testbed::wait::block_until;
 
-use crate::site::{CONTROL_PLANE, Site, UP};
+use crate::site::{CONTROL_PLANE, Site, UP_AGREED};
 use crate::stage::MACHINES_LIMIT;
 
 /// runc has one signed list for all architectures.
@@ -31,11 +31,14 @@ pub fn checksum_files(site: &Site) -> Result<()> {
     site.write_manifest("cluster.yaml", &[("ControlPlane", &json!({"spec": first}))])?;
 
     mirror.shell_output(&format!("{PUBLISH} && echo >>runc"))?;
-    site.refuses(UP, &["https://198.18.0.3/runc does not have SHA-256"])?;
+    site.refuses(
+        UP_AGREED,
+        &["https://198.18.0.3/runc does not have SHA-256"],
+    )?;
     mirror.shell_output(&format!(
         "{PUBLISH} && cp containerd.sha256sum next.sha256sum"
     ))?;
-    site.run(UP)?;
+    site.run(UP_AGREED)?;
 
     let containerd = download(NEXT_CONTAINERD, "next");
     site.edit(&["ControlPlane"], &spec(json!({"containerd": containerd})))?;

@@ -15,7 +15,7 @@ pub fn flux_takes_over(repository: &Repository<'_>) -> Result<()> {
     site.run(&format!(
         r#"set -e; sed -i 's/^  backup:/&\n    retention: {{last: 30}}\n    timeZone: Europe\/Berlin/' seed.yaml
            kubectl -n clusters patch {seed} --field-manager=unknown --type=merge -p '{{"spec": {{"backup": {{"timeZone": "Europe/Berlin"}}}}}}'
-           seedbed up -f seed.yaml"#
+           seedbed up -f seed.yaml --yes"#
     ))?;
     fs::create_dir(flux.file("seed"))?;
     fs::copy(

@@ -15,7 +15,7 @@ pub fn new_argument(cluster: &Cluster) -> Result<()> {
     let edit = r"sed -i '/event-ttl/d; s/^  addons:/  apiServer: {extraArgs: [{name: event-ttl, value: '$RANDOM'm}]}\n&/' cluster.yaml";
     without_failed_calls(cluster, || {
         cluster
-            .run(&format!("{edit} && time seedbed up"))
+            .run(&format!("{edit} && time seedbed up --yes"))
             .map(|said| say(&said))
     })?;
     let answers = cluster.on(4, "rm calling; sort calls | uniq -c")?;

@@ -13,7 +13,7 @@ use testbed::checkout;
 use testbed::progress::say;
 use testbed::wait::block_until;
 
-use crate::site::{CONTROL_PLANE, Site, UP};
+use crate::site::{CONTROL_PLANE, Site, UP, UP_AGREED};
 use crate::workloads::{init_with_a_worker, start_application, without_failed_calls};
 
 /// After deletions, the warning about the quota stays until a compaction and a defragmentation, for up to 15 minutes.
@@ -63,7 +63,7 @@ impl<'a> Cluster<'a> {
     }
 
     pub fn up(&self) -> Result<()> {
-        say(&self.run(UP)?);
+        say(&self.run(UP_AGREED)?);
         Ok(())
     }
 
@@ -88,6 +88,8 @@ impl<'a> Cluster<'a> {
     /// Runs an advised command as it is.
     pub fn follow(&self, command: &str) -> Result<String> {
         ensure!(!command.is_empty(), "no command was advised");
+        // A person would answer its question.
+        let command = if command == UP { UP_AGREED } else { command };
         self.run(command).inspect(|said| say(said))
     }
 

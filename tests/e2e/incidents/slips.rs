@@ -93,7 +93,12 @@ pub fn stale_file(cluster: &Cluster) -> Result<()> {
         said.contains("undoes a change that was made elsewhere") && cluster.run(LAST)? == "30",
         "{said}"
     );
-    let said = cluster.run(&format!("{colleague} && seedbed up </dev/null"))?;
+    let refusal = cluster.fails(&format!("{colleague} && seedbed up </dev/null"))?;
+    ensure!(
+        refusal.contains("add --yes") && cluster.run(LAST)? == "30",
+        "{refusal}"
+    );
+    let said = cluster.run(&format!("{colleague} && seedbed up --yes </dev/null"))?;
     ensure!(
         said.contains("undoes a change") && cluster.run(LAST)?.is_empty(),
         "{said}"

@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use serde_json::json;
 use testbed::wait::block_until;
 
-use crate::site::{CONTROL_PLANE, POOL, Site, UP};
+use crate::site::{CONTROL_PLANE, POOL, Site, UP_AGREED};
 use crate::stage::MACHINES_LIMIT;
 use crate::workloads::without_failed_calls;
 
@@ -88,7 +88,7 @@ pub fn kubectl_and_up(site: &Site) -> Result<()> {
     without_failed_calls(site, || {
         let more = json!({"spec": {"rollout": {"onDrainTimeout": "Delete"}}});
         site.write_manifest("more.yaml", &[("ControlPlane", &more), ("NodePool", &more)])?;
-        let up_with_more = "seedbed up -f more.yaml";
+        let up_with_more = "seedbed up -f more.yaml --yes";
         site.run(up_with_more)?;
         ensure!(site.run(&limits)? == "Delete Delete");
         let said = site.run("kubectl apply -f cluster.yaml")?;
@@ -126,11 +126,11 @@ pub fn kubectl_and_up(site: &Site) -> Result<()> {
             "kubectl -n clusters annotate {POOL} seedbed.dev/protected-"
         ))?;
         let said =
-            site.run("kubectl apply set-last-applied -f bare.yaml && seedbed up -f bare.yaml")?;
+            site.run("kubectl apply set-last-applied -f bare.yaml && seedbed up -f bare.yaml --yes")?;
         ensure!(said.contains("protect NodePool prod-workers"), "{said}");
         site.run(up_with_more)?;
         ensure!(protection()? == "true" && site.run(&limits)? == "Delete Delete");
-        site.run(UP)?;
+        site.run(UP_AGREED)?;
         ensure!(site.run(&limits)?.is_empty());
         Ok(())
     })

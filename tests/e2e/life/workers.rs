@@ -46,7 +46,7 @@ pub fn second_worker(site: &Site) -> Result<()> {
     spare.power_off().and_then(|()| spare.boot())?;
     spare.wait_booted(MACHINES_LIMIT)?;
     site.run("kubectl wait node server-4 --for condition=Ready=Unknown --timeout 5m")?;
-    let said = site.fails("seedbed up -f both.yaml")?;
+    let said = site.fails("seedbed up -f both.yaml --yes")?;
     ensure!(said.contains("left out:\n  server-4: "), "{said}");
     let node = site.run(
         "kubectl wait node server-5 --for condition=Ready --timeout 0 >/dev/null && \

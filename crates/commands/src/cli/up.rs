@@ -51,7 +51,8 @@ pub(super) struct Up {
     #[arg(long)]
     check: bool,
 
-    /// Do not ask about removals, downgrades and the other changes that are marked with "!", or before an only server restarts.
+    /// Agree to removals, downgrades and the other changes that are marked with "!", and to the restart of an only server.
+    /// Without a terminal, these need this flag.
     #[arg(short, long)]
     yes: bool,
 

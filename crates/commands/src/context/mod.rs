@@ -122,13 +122,19 @@ impl Context {
         Err("nothing was done; answer y, or add --yes".to_owned())
     }
 
-    /// The same if a person is there. Scripts that have never been asked go on.
-    pub(crate) fn confirm_if_attended(
+    /// The same for a command that asks only now and then. A script is refused at once: it does not expect the question, and
+    /// its standard input may never end.
+    pub(crate) fn confirm_in_terminal(
         &self,
         question: &str,
         has_agreed: bool,
     ) -> Result<(), String> {
-        self.confirm(question, has_agreed || !self.reporter.is_attended())
+        if !has_agreed && !self.reporter.is_attended() {
+            return Err(format!(
+                "nothing was done, because there is no terminal to ask: {question} To agree, add --yes"
+            ));
+        }
+        self.confirm(question, has_agreed)
     }
 
     /// Has the user type the `name` of what is about to be stopped or erased, unless they have agreed already.

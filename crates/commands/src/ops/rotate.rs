@@ -332,7 +332,7 @@ impl Place<'_> {
         let question = "Encrypt the new keys for these recipients?";
         Ok(request
             .context
-            .confirm_if_attended(question, request.has_agreed || !has_own)?)
+            .confirm_in_terminal(question, request.has_agreed || !has_own)?)
     }
 
     /// Whether the operator only removes traces of old keys from restored data. Its status is the same as at the end of a rotation.

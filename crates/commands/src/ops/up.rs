@@ -353,7 +353,7 @@ impl Up<'_> {
         }
         if let Some(question) = review.question(site.name()) {
             site.context
-                .confirm_if_attended(&question, request.has_agreed)?;
+                .confirm_in_terminal(&question, request.has_agreed)?;
         }
         site.state
             .add_recipients(&site.context, request.recipients, &site.manifest)?;
