@@ -23,6 +23,7 @@ const STEPS: Steps = steps![
     slips::kubectl_and_up,
     slips::stopped_operator,
     changes::argument_and_certificates,
+    changes::audit_log,
     changes::files_and_kubelets,
     changes::wrong_argument,
     changes::wrong_kubelet_setting,

@@ -75,6 +75,44 @@ fn argument(site: &Site) -> Result<()> {
     Ok(())
 }
 
+/// No volume is given for the log.
+pub fn audit_log(site: &Site) -> Result<()> {
+    let policy = "/etc/kubernetes/pki/audit-policy.yaml";
+    let log = "/var/log/kubernetes/audit/audit.log";
+    let rules =
+        "{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: Metadata, verbs: [create]}]}";
+    site.run(&format!(
+        "kubectl -n clusters create secret generic audit --from-literal policy='{rules}'"
+    ))?;
+    let before = site.get(CONTROL_PLANE)?["spec"].take();
+    let extended = |list: &Value, more: &[Value]| {
+        Vec::from_iter(list.as_array().into_iter().flatten().chain(more).cloned())
+    };
+    let arguments = [("audit-policy-file", policy), ("audit-log-path", log)]
+        .map(|(name, value)| json!({"name": name, "value": value}));
+    let file = json!({"path": policy, "contentFrom": {"secretKeyRef": {"name": "audit", "key": "policy"}}});
+    let logging = json!({"spec": {
+        "apiServer": {"extraArgs": extended(&before["apiServer"]["extraArgs"], &arguments)},
+        "machineConfig": {"files": extended(&before["machineConfig"]["files"], &[file])},
+    }});
+    site.run(&format!(
+        "kubectl -n clusters patch {CONTROL_PLANE} --type merge -p '{logging}'"
+    ))?;
+    site.awaits_rollouts(&[CONTROL_PLANE])?;
+    for number in 1..=3 {
+        let check = format!("grep -q audit.k8s.io {log} && test $(stat -c %a {policy}) = 600");
+        site.server(number).shell_output(&check)?;
+    }
+    let undone = json!({"spec": {
+        "apiServer": {"extraArgs": before["apiServer"]["extraArgs"]},
+        "machineConfig": {"files": before["machineConfig"]["files"]},
+    }});
+    site.run(&format!(
+        "kubectl -n clusters patch {CONTROL_PLANE} --type merge -p '{undone}'"
+    ))?;
+    site.awaits_rollouts(&[CONTROL_PLANE])
+}
+
 /// Checks what a pipeline would have seen during a rollout.
 fn check_statuses(versions: &[Value]) -> Result<()> {
     let is_written =

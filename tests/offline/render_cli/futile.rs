@@ -57,6 +57,59 @@ fn files(fields: &Value) -> String {
 }
 
 #[test]
+fn the_folder_of_a_log_is_mounted_unless_the_user_has_done_that() {
+    let argument = |name: &str, value: &str| json!({"extraArgs": [{"name": name, "value": value}]});
+    let patch = |container: Value| {
+        let volume = json!({"name": "own", "hostPath": {"path": "/srv"}});
+        let patch = json!({"spec": {"containers": [container], "volumes": [volume]}});
+        json!([{"target": "kube-apiserver", "patch": patch.to_string()}])
+    };
+    let log = argument("audit-log-path", "/var/log/mine/audit.log");
+    let by_patch = json!({"name": "kube-apiserver", "args": ["--audit-log-path=/var/log/mine/a"]});
+    for spec in [
+        json!({"apiServer": log}),
+        json!({"apiServer": argument("debug-socket-path", "/var/log/mine/socket")}),
+        json!({"etcd": argument("log-outputs", "stderr,/var/log/mine/a,/var/log/mine/b")}),
+        json!({"patches": patch(by_patch)}),
+    ] {
+        let rendered = files(&spec);
+        let volume = "  - hostPath:\n      path: /var/log/mine\n      type: DirectoryOrCreate\n";
+        assert!(rendered.contains(volume), "{spec}");
+        assert!(
+            rendered.contains("    - mountPath: /var/log/mine\n"),
+            "{spec}"
+        );
+        assert!(!rendered.contains("seedbed-log-outputs-1"), "{spec}");
+    }
+    let mounts = json!({"name": "kube-apiserver", "volumeMounts": [{"name": "own", "mountPath": "/var/log"}]});
+    let rendered = files(&json!({"apiServer": log, "patches": patch(mounts)}));
+    assert!(!rendered.contains("mountPath: /var/log/mine"));
+}
+
+/// `render` warns of what the operator and `up` refuse to introduce.
+#[test]
+fn a_log_that_would_stay_in_the_container_is_named() {
+    let logging = |path: &str, profile: &str| {
+        let arguments = [("audit-log-path", path), ("audit-policy-file", POLICY)];
+        let files = json!([{"path": POLICY, "content": "apiVersion: audit.k8s.io/v1"}]);
+        json!({"profile": profile, "apiServer": api_server(&arguments), "machineConfig": {"files": files}})
+    };
+    let lost = ["which is in no volume, so it is lost with the container"];
+    assert_warns(logging("/var/log/audit.log", "Standard"), &[]);
+    assert_warns(logging("/var/log/audit.log", "Kubeadm"), &lost);
+    for path in [
+        "audit.log",
+        "/audit.log",
+        "/etc/kubernetes/audit.log",
+        "/var/log/../../usr/a.log",
+    ] {
+        assert_warns(logging(path, "Standard"), &lost);
+    }
+    let etcd = json!({"extraArgs": [{"name": "log-outputs", "value": "/etcd.log"}]});
+    assert_warns(json!({"etcd": etcd}), &lost);
+}
+
+#[test]
 fn a_kubelet_that_protects_kernel_defaults_gets_them_at_each_boot() {
     let has_settings =
         |kubelet: Value| files(&json!({"kubelet": kubelet})).contains("kernel.panic_on_oops");

@@ -91,17 +91,6 @@ fn a_setting_that_no_release_knows_gets_a_warning() {
 }
 
 #[test]
-fn an_audit_log_in_no_volume_gets_a_warning() {
-    let logging = |path: &str| json!({"apiServer": {"extraArgs": [{"name": "audit-log-path", "value": path}]}});
-    let no_policy = "ControlPlane prod: spec.apiServer.extraArgs: audit-log-path is set, but";
-    assert_warns(
-        logging("/var/log/audit.log"),
-        &["lost with the container", no_policy],
-    );
-    assert_warns(logging("-"), &[no_policy]);
-}
-
-#[test]
 fn a_file_for_an_external_etcd_that_nobody_writes_gets_a_warning() {
     let external = json!({"endpoints": ["https://198.18.0.41:2379"], "caFile": "/srv/etcd/ca.crt",
         "certFile": "/srv/etcd/client.crt", "keyFile": "/srv/etcd/client.key"});

@@ -154,16 +154,12 @@ fn warnings(control_plane: &ControlPlane, machines: &[&MachineSpec]) -> Vec<Stri
         KUBE_PROXY,
         &control_plane.kube_proxy.config,
     ));
-    // Parsing manifests takes time, and those without patches or an audit log get no warning.
+    // Parsing manifests takes time, and those without patches get no warning.
     let is_patched = control_plane
         .machines
         .iter()
         .any(|one| !one.patches.is_empty());
-    let audit_log = control_plane
-        .api_server
-        .component
-        .extra_arg("audit-log-path");
-    if is_patched || audit_log.is_some() {
+    if is_patched {
         for warning in machines.iter().copied().flat_map(pods::warnings) {
             if !found.contains(&warning) {
                 found.push(warning);

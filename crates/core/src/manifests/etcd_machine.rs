@@ -102,7 +102,14 @@ fn etcd_machine_manifest(
     // An EtcdCluster has no profile: this is the one that ControlPlanes have by default.
     let profile = Profile::Standard;
     let pod = etcd::pod(&members, folder, machine, founding, order(), profile)?;
-    manifest(&pod, ArgOwner::Etcd, etcd::minor(&members), None, machine)
+    manifest(
+        &pod,
+        ArgOwner::Etcd,
+        etcd::minor(&members),
+        None,
+        machine,
+        profile,
+    )
 }
 
 fn kubelet_files(

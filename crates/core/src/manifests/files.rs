@@ -11,11 +11,13 @@ use super::place::{
     HEALTHCHECK_CLIENT, PkiFolder, Place, component_folder, kubeadm_kubeconfig, mounted_kubeconfig,
     mounts, place,
 };
-use super::pod::to_manifest;
+use super::pod::{completed, to_manifest};
 use super::{
     ArgOwner, ManifestError, agent, api_server_files, apiserver, controller_manager,
-    controller_manager_signs, etcd, kubelet, os_preparation, scheduler,
+    controller_manager_signs, etcd, has_patched_container, kubelet, os_preparation, scheduler,
+    written,
 };
+use crate::crd::Arg;
 use crate::domain::{
     CaKeyPlacement, Cidr, ControlPlane, Etcd, EtcdCredentials, HostPort, InitialCluster, Machine,
     Profile,
@@ -79,7 +81,15 @@ fn etcd_manifest(
     let order = versions::release(control_plane.version)?.argument_order;
     let (profile, minor) = (control_plane.profile, Some(control_plane.version.minor));
     let pod = etcd::pod(members, folder, machine, founding, order, profile)?;
-    manifest(&pod, ArgOwner::Etcd, etcd::minor(members), minor, machine).map(Some)
+    manifest(
+        &pod,
+        ArgOwner::Etcd,
+        etcd::minor(members),
+        minor,
+        machine,
+        control_plane.profile,
+    )
+    .map(Some)
 }
 
 /// Checks the patches of a spare as [`machine_files`] would. A spare has no certificates until it replaces a machine.
@@ -97,6 +107,52 @@ pub fn check_patches(
     };
     renderer.manifests(&mut Vec::new(), &InitialCluster::alone(machine))?;
     renderer.kubelet(&mut Vec::new())
+}
+
+/// The files that the API server and etcd on this machine would write outside their volumes.
+pub(crate) fn unmounted_outputs(
+    control_plane: &ControlPlane,
+    machine: &Machine,
+) -> Result<Vec<(ArgOwner, written::Unmounted)>, ManifestError> {
+    let release = Some(control_plane.version.minor);
+    let profile = control_plane.profile;
+    // Most pods write no file, and need not be built.
+    let may_write = |owner, args: &[Arg]| {
+        has_patched_container(machine, owner)
+            || args
+                .iter()
+                .any(|arg| written::flags(owner).contains(&arg.name.as_str()))
+    };
+    let mut pods = Vec::new();
+    if may_write(
+        ArgOwner::ApiServer,
+        &control_plane.api_server.component.extra_args,
+    ) {
+        pods.push((
+            ArgOwner::ApiServer,
+            apiserver::pod(control_plane, machine)?,
+            release,
+        ));
+    }
+    if let Some(members) = control_plane.etcd.stacked()
+        && may_write(ArgOwner::Etcd, &members.extra_args)
+    {
+        let founding = InitialCluster::alone(machine);
+        let order = versions::release(control_plane.version)?.argument_order;
+        let folder = &control_plane.certificates_dir;
+        let pod = etcd::pod(members, folder, machine, &founding, order, profile)?;
+        pods.push((ArgOwner::Etcd, pod, etcd::minor(members)));
+    }
+    let mut found = Vec::new();
+    for (owner, pod, minor) in pods {
+        let pod = completed(&pod, owner, minor, release, &machine.patches, profile)?;
+        found.extend(
+            written::unmounted(&pod, owner)
+                .into_iter()
+                .map(|file| (owner, file)),
+        );
+    }
+    Ok(found)
 }
 
 struct Renderer<'a> {
@@ -309,7 +365,14 @@ impl Renderer<'_> {
         ];
         for (component, pod) in pods {
             let minor = Some(control_plane.version.minor);
-            files.push(manifest(&pod, component, minor, minor, self.machine)?);
+            files.push(manifest(
+                &pod,
+                component,
+                minor,
+                minor,
+                self.machine,
+                control_plane.profile,
+            )?);
         }
         Ok(())
     }
@@ -343,8 +406,16 @@ pub(super) fn manifest(
     minor: Option<u32>,
     kubernetes: Option<u32>,
     machine: &Machine,
+    profile: Profile,
 ) -> Result<NodeFile, ManifestError> {
-    let text = to_manifest(pod, component, minor, kubernetes, &machine.patches)?;
+    let text = to_manifest(&completed(
+        pod,
+        component,
+        minor,
+        kubernetes,
+        &machine.patches,
+        profile,
+    )?)?;
     let path = format!("{STATIC_PODS}/{}.yaml", component.patch_target().as_str());
     Ok(NodeFile::new(path, 0o600, text))
 }

@@ -38,6 +38,7 @@ mod setting_rules;
 mod settings;
 mod volumes;
 mod worker;
+mod written;
 
 pub use agent::AgentCredentials;
 pub use apiserver::api_server_settings;
@@ -51,6 +52,7 @@ pub(crate) use env_source::env_source_faults;
 pub use error::ManifestError;
 pub(crate) use error::cannot_apply;
 pub use etcd_machine::{check_etcd_patches, etcd_machine_files};
+pub(crate) use files::unmounted_outputs;
 pub use files::{check_patches, machine_files};
 pub use forbidden::{ForbiddenArg, forbidden_arg, forbidden_env, rival_args, static_pods_fault};
 pub(crate) use known_flags::{
@@ -78,6 +80,7 @@ pub(crate) use ports::{control_plane_clash, etcd_machine_clash, worker_clash};
 pub(crate) use setting_rules::kube_proxy_faults;
 pub(crate) use volumes::CA_CERTIFICATES;
 pub use worker::worker_files;
+pub(crate) use written::Unmounted;
 #[doc(hidden)]
 pub use {arg_needs::read_by, kubelet::overlay};
 

@@ -59,8 +59,7 @@ fn volumes(
     }
 }
 
-/// Whether the API server on this machine can write a file at `path`. Without a mount it can, but the file is lost with
-/// the container.
+/// Whether the API server on this machine can write a file at `path`. Without a mount it can: `written` adds one.
 pub(crate) fn can_write(control_plane: &ControlPlane, machine: &Machine, path: &str) -> bool {
     has_patched_container(machine, ArgOwner::ApiServer)
         || !apiserver::volumes(control_plane, machine).is_read_only(path)

@@ -11,10 +11,11 @@ use k8s_openapi::api::core::v1::{
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use serde_json::Value;
 
 use super::patches::patched_pod;
-use super::{ArgOwner, ManifestError};
-use crate::domain::Patch;
+use super::{ArgOwner, ManifestError, written};
+use crate::domain::{Patch, Profile};
 use crate::yaml::to_yaml;
 
 /// Name of the container port that probes refer to (1.34 and later).
@@ -203,20 +204,32 @@ pub fn normal_env(env: &EnvVar) -> EnvVar {
     env
 }
 
-/// The manifest as YAML, with the component's patches applied. `minor` and `kubernetes` are those of [`patched_pod`].
-pub(super) fn to_manifest(
+/// The pod as a machine gets it: with the component's patches, and with volumes for the files that it writes. `minor` and
+/// `kubernetes` are those of [`patched_pod`].
+pub(super) fn completed(
     pod: &Pod,
     component: ArgOwner,
     minor: Option<u32>,
     kubernetes: Option<u32>,
     patches: &[Arc<Patch>],
-) -> Result<String, ManifestError> {
+    profile: Profile,
+) -> Result<Value, ManifestError> {
     let target = component.patch_target();
-    let text = if patches.iter().any(|patch| patch.target == target) {
-        to_yaml(&patched_pod(pod, component, minor, kubernetes, patches)?)?
+    let mut completed = if patches.iter().any(|patch| patch.target == target) {
+        patched_pod(pod, component, minor, kubernetes, patches)?
     } else {
-        to_yaml(pod)?
+        serde_json::to_value(pod)?
     };
+    // That profile promises kubeadm's files.
+    if profile != Profile::Kubeadm {
+        written::mount_folders(&mut completed, component);
+    }
+    Ok(completed)
+}
+
+/// The manifest of a [`completed`] pod, as YAML.
+pub(super) fn to_manifest(pod: &Value) -> Result<String, ManifestError> {
+    let text = to_yaml(pod)?;
     Ok(with_bare_addresses(&text))
 }
 

@@ -1,7 +1,5 @@
 //! Warnings about rendered static pods. Another image, or the rest of the machine, may make such a pod work.
 
-use std::path::Path;
-
 use seedbed_core::domain::{elements, show};
 use seedbed_core::machine::{MachineSpec, STATIC_PODS};
 use seedbed_core::yaml;
@@ -28,7 +26,6 @@ pub(crate) fn warnings(machine: &MachineSpec) -> Vec<String> {
         for warning in of_patches.into_iter().flatten() {
             found.push(format!("patches of {name}: {warning}"));
         }
-        found.extend(audit_log(own));
     }
     found
 }
@@ -101,22 +98,5 @@ fn probe(spec: &Value, container: &Value, default_port: u64) -> Option<String> {
                  answers there, correct the port"
             )
         })
-    })
-}
-
-fn audit_log(container: &Value) -> Option<String> {
-    let paths = words(container).filter_map(|word| word.strip_prefix("--audit-log-path="));
-    let path = paths.last()?;
-    let is_no_file =
-        ["", "-"].contains(&path) || path.starts_with("/dev/") || path.starts_with("/proc/");
-    let mut mounts =
-        elements(&container["volumeMounts"]).filter_map(|mount| mount["mountPath"].as_str());
-    let is_mounted = mounts.any(|mount| Path::new(path).starts_with(mount));
-    (!is_no_file && !is_mounted && !path.contains("$(")).then(|| {
-        format!(
-            "spec.apiServer: audit-log-path is {}, which is in no volume, so the log is lost with the container; mount \
-             its folder with extraVolumes, or write \"-\" for standard output",
-            show(path)
-        )
     })
 }

@@ -1,10 +1,12 @@
 //! Settings that cannot do what they are for. Earlier releases took them, so a cluster that has one must not stall: callers refuse
 //! only those that a change [`introduces`].
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::crd::{Check, ControlPlaneSpec, PatchTarget};
-use crate::domain::{Component, ControlPlane, Problem, show};
+use crate::domain::{Component, ControlPlane, Problem, Profile, show};
+use crate::manifests::{ArgOwner, Unmounted, unmounted_outputs};
 use crate::resolve::fields::Checker;
 use crate::workload::pod_check::is_local;
 use crate::yaml;
@@ -79,7 +81,37 @@ pub fn settings(
             );
         }
     }
+    for (path, message) in lost_outputs(control_plane) {
+        checker.fails(Check::Mounts, path, message);
+    }
     checker.finish().0
+}
+
+/// The field and a message for each file that a component would write into its container. No message names a machine, or
+/// adding one would introduce a problem.
+fn lost_outputs(control_plane: &ControlPlane) -> BTreeSet<(&'static str, String)> {
+    let machines = control_plane.machines.iter().chain(&control_plane.spares);
+    // Rendering reports the patches that fail.
+    let files =
+        machines.flat_map(|machine| unmounted_outputs(control_plane, machine).unwrap_or_default());
+    let problem = |(owner, file): (ArgOwner, Unmounted)| {
+        let (path, mount) = match owner {
+            ArgOwner::Etcd => ("spec.etcd.extraArgs", "a patch"),
+            _ => (ARGUMENTS, "spec.apiServer.extraVolumes"),
+        };
+        let other = if control_plane.profile == Profile::Kubeadm {
+            ""
+        } else {
+            ", or choose a file in /var/log"
+        };
+        let message = format!(
+            "{} names {}, which is in no volume, so it is lost with the container; mount its folder with {mount}{other}",
+            file.flag,
+            show(&file.path)
+        );
+        (path, message)
+    };
+    files.map(problem).collect()
 }
 
 /// The `problems` that the cluster has not had `before`.
