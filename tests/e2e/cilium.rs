@@ -9,7 +9,7 @@ use testbed::checkout;
 use testbed::wait::block_until;
 
 use crate::endpoints::{virtual_ip_ends, worker_reaches_the_api};
-use crate::site::{Site, Steps, UP, UP_AGREED, on_servers};
+use crate::site::{CONTROL_PLANE, Site, Steps, UP, UP_AGREED, on_servers};
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads::{
     application_works, is_healthy, no_pod_was_blamed, start_application, without_failed_calls,
@@ -18,6 +18,7 @@ use crate::{cilium, journey};
 
 const STEPS: Steps = steps![
     cilium::policies,
+    cilium::dropped_addon,
     cilium::changed_endpoint,
     cilium::new_keys,
     cilium::reset_worker,
@@ -83,6 +84,34 @@ fn policies(site: &Site) -> Result<()> {
     no_pod_was_blamed(site)?;
     site.run("kubectl delete networkpolicy -A --field-selector metadata.name=deny")
         .map(drop)
+}
+
+/// An overlay replaces `addons`, so the preset supplies Flannel.
+fn dropped_addon(site: &Site) -> Result<()> {
+    let patch = |addons: &serde_json::Value| {
+        let spec = json!({"spec": {"addons": addons}});
+        site.run(&format!(
+            "kubectl -n clusters patch {CONTROL_PLANE} --type merge -p '{spec}'"
+        ))
+    };
+    let addons = site.get(CONTROL_PLANE)?["spec"]["addons"].take();
+    without_failed_calls(site, || {
+        patch(&json!(null))?;
+        block_until("Flannel to be held back", MACHINES_LIMIT, || {
+            let rows = site.get(CONTROL_PLANE)?["status"]["addons"].to_string();
+            ensure!(
+                rows.contains("beside DaemonSet kube-system/cilium"),
+                "{rows}"
+            );
+            Ok(())
+        })?;
+        site.refuses(
+            "kubectl -n kube-system get daemonset flannel",
+            &["NotFound"],
+        )?;
+        patch(&addons)?;
+        site.run(UP).map(drop)
+    })
 }
 
 /// The virtual IP stays until Cilium has the forwarders' address.

@@ -3,6 +3,8 @@
 //! The status has the hash of what was applied, so a user's addon that stays as it is costs the workload cluster no request. The
 //! missing objects of a built-in addon return. A reconcile spends little time here, and the next one goes on where it has ended.
 
+mod flannel;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -69,10 +71,10 @@ pub async fn apply(
                 row.message = Some(PENDING.to_owned());
                 *attempt = AddonAttempt::default();
             }
-            if let Err(why) = apply_one(published, &mut client, addon, row, attempt).await {
+            if let Err(why) = apply_one(published, live, &mut client, addon, row, attempt).await {
                 row.message = Some(why);
             } else if row.message.is_none()
-                && let Err(why) = restore(published, live, &mut client, addon, attempt).await
+                && let Err(why) = restore(published, live, &mut client, addon, row, attempt).await
             {
                 tracing::warn!(
                     addon = addon.name,
@@ -93,6 +95,7 @@ pub async fn apply(
 
 async fn apply_one(
     published: &Published<'_>,
+    live: &Live,
     client: &mut AddonClient,
     addon: &Addon,
     row: &mut AddonStatus,
@@ -131,6 +134,7 @@ async fn apply_one(
     let pause = Duration::from_secs(2_u64.saturating_pow(attempt.failures));
     attempt.not_before = clock.monotonic() + pause.min(LONGEST_PAUSE);
     attempt.failures += 1;
+    flannel::refuse_second_plugin(published, live, addon).await?;
     let objects = objects(published, &content).await?;
     if addon.builtin.is_some() && row.hash.is_none() && attempt.applied.is_empty() {
         refuse_foreign(client, &objects).await?;
@@ -188,6 +192,7 @@ async fn restore(
     live: &Live,
     client: &mut AddonClient,
     addon: &Addon,
+    row: &mut AddonStatus,
     attempt: &mut AddonAttempt,
 ) -> Result<(), String> {
     let (context, now) = (published.context, published.context.clock.monotonic());
@@ -211,6 +216,12 @@ async fn restore(
     let (_, content) = hashed(published, addon).await?;
     for object in objects(published, &content).await? {
         if client.presence(&object).await? == Presence::Missing {
+            // The user may have deleted it in favour of another plugin. With a message, the addon is applied anew once it can be.
+            if let Err(why) = flannel::refuse_second_plugin(published, live, addon).await {
+                row.message = Some(why);
+                *attempt = AddonAttempt::default();
+                return Ok(());
+            }
             client
                 .begin(&object, AddonPolicy::OnChange, false)
                 .await?

@@ -125,8 +125,8 @@ pub fn kubectl_and_up(site: &Site) -> Result<()> {
         site.run(&format!(
             "kubectl -n clusters annotate {POOL} seedbed.dev/protected-"
         ))?;
-        let said =
-            site.run("kubectl apply set-last-applied -f bare.yaml && seedbed up -f bare.yaml --yes")?;
+        let said = site
+            .run("kubectl apply set-last-applied -f bare.yaml && seedbed up -f bare.yaml --yes")?;
         ensure!(said.contains("protect NodePool prod-workers"), "{said}");
         site.run(up_with_more)?;
         ensure!(protection()? == "true" && site.run(&limits)? == "Delete Delete");

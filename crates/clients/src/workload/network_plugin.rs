@@ -1,4 +1,4 @@
-//! What the DaemonSets of a network plugin depend on, and Seedbed is about to change.
+//! The DaemonSets of network plugins, and what they depend on that Seedbed is about to change.
 
 use k8s_openapi::api::apps::v1::DaemonSet;
 use kube::api::ListParams;
@@ -22,6 +22,16 @@ pub async fn installers(client: &Client) -> Result<Vec<String>, CallError> {
         let mut paths = volumes.flat_map(|it| &it.host_path);
         let installs = paths.any(|it| it.path.starts_with("/etc/cni"));
         Some(name(&set)).filter(|name| installs && *name != ours)
+    })
+    .await
+}
+
+/// Those that provide a pod network, including the built-in Flannel.
+pub async fn providers(client: &Client) -> Result<Vec<String>, CallError> {
+    find(client, |set| {
+        let volumes = set.spec.template.spec.as_ref()?.volumes.iter().flatten();
+        let paths = volumes.filter_map(|volume| Some(volume.host_path.as_ref()?.path.as_str()));
+        builtin::other_plugins::is_plugin(&set.name_any(), paths).then(|| name(&set))
     })
     .await
 }

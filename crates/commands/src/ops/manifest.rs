@@ -1,6 +1,7 @@
 //! Reads objects of Seedbed's kinds from files, and the Secrets and ConfigMaps that they refer to.
 
 mod keys;
+mod network_plugin;
 mod repeated;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +15,7 @@ use kube::{Resource, ResourceExt};
 use seedbed_clients::own_image::{self, HasAgent as _};
 use seedbed_core::bounds::Bound;
 use seedbed_core::builtin;
-use seedbed_core::crd::{ControlPlane, EtcdCluster, NodePool};
+use seedbed_core::crd::{Addon, ControlPlane, ControlPlaneSpec, EtcdCluster, NodePool};
 use seedbed_core::domain::{list_items, show, unknown_fields, untrusted};
 use seedbed_core::json_text;
 use seedbed_core::objects::referenced::contents_of;
@@ -333,7 +334,8 @@ impl Manifest {
         let references = self.references();
         for document in documents.iter().filter(|one| one["kind"] == "Secret") {
             let name = text(document, "/metadata/name");
-            let is_wanted = |source: &ContentRef| source.kind == ContentKind::Secret && source.name == name;
+            let is_wanted =
+                |source: &ContentRef| source.kind == ContentKind::Secret && source.name == name;
             if references.iter().any(is_wanted) && !self.secrets.contains_key(&name) {
                 self.add_content(document)?;
             }
@@ -400,13 +402,14 @@ impl Manifest {
         contents_of(references, &self.secrets, &self.config_maps)
     }
 
-    /// Fails for a built-in addon that cannot be rendered. [`Self::addons`] leaves those out.
+    /// Fails for a built-in addon that cannot be rendered, which [`Self::addons`] leaves out, or that would be a second network plugin.
     pub(crate) fn check_builtins(&self) -> std::result::Result<(), String> {
         for spec in self.control_planes.iter().map(|one| &one.spec) {
             for (addon, builtin) in builtin::all(spec) {
                 builtin::render(spec, builtin)
                     .map_err(|why| format!("spec.addons[{}] {why}", addon.name))?;
             }
+            self.check_network_plugin(spec)?;
         }
         Ok(())
     }
@@ -415,21 +418,20 @@ impl Manifest {
     pub(crate) fn addons(&self) -> impl Iterator<Item = (&str, Vec<u8>)> {
         let specs = self.control_planes.iter().map(|one| &one.spec);
         let all = specs.flat_map(|spec| spec.enabled_addons().map(move |it| (spec, it)));
-        all.filter_map(|(spec, addon)| {
-            if let Some(builtin) = &addon.builtin {
-                return Some((
-                    &*addon.name,
-                    builtin::render(spec, builtin).ok()?.text.into_bytes(),
-                ));
-            }
-            let references = addon.content_from.iter().flat_map(source_references);
-            let read = self.contents(references.collect());
-            match (&addon.content, read.values().next()) {
-                (Some(text), _) => Some((&*addon.name, text.clone().into_bytes())),
-                (None, Some(Content::Found(bytes))) => Some((&*addon.name, bytes.to_vec())),
-                (None, _) => None,
-            }
-        })
+        all.filter_map(|(spec, addon)| Some((&*addon.name, self.addon_content(spec, addon)?)))
+    }
+
+    fn addon_content(&self, spec: &ControlPlaneSpec, addon: &Addon) -> Option<Vec<u8>> {
+        if let Some(builtin) = &addon.builtin {
+            return Some(builtin::render(spec, builtin).ok()?.text.into_bytes());
+        }
+        let references = addon.content_from.iter().flat_map(source_references);
+        let read = self.contents(references.collect());
+        match (&addon.content, read.values().next()) {
+            (Some(text), _) => Some(text.clone().into_bytes()),
+            (None, Some(Content::Found(bytes))) => Some(bytes.to_vec()),
+            (None, _) => None,
+        }
     }
 }
 

@@ -11,6 +11,7 @@ use crate::domain::show;
 use crate::machine::programs::numbers;
 use crate::versions::DEFAULT_REPOSITORY;
 
+pub mod other_plugins;
 #[cfg(test)]
 mod tests;
 
@@ -78,6 +79,12 @@ pub fn all(spec: &ControlPlaneSpec) -> impl Iterator<Item = (&Addon, &Builtin)> 
 
 pub fn has(spec: &ControlPlaneSpec, name: BuiltinName) -> bool {
     all(spec).any(|(_, builtin)| builtin.name == name)
+}
+
+/// Whether the spec has this addon from its preset, and not from the user.
+pub fn is_supplied(spec: &ControlPlaneSpec, name: BuiltinName) -> bool {
+    let mut supplied = spec.supplied.fields();
+    supplied.any(|(_, entry)| entry["builtin"]["name"] == name.as_str())
 }
 
 /// The addons that a cluster can do without. Nothing waits for them.

@@ -89,9 +89,9 @@ impl Machines {
     }
 }
 
-/// Why kubelets would lose their API.
-pub(super) fn held(old: &Manifest, new: &Manifest) -> Option<String> {
-    pairs(old, new).find_map(|[old, new]| {
+/// Why kubelets would lose their API, or pods their network.
+pub(super) fn held(before: &Manifest, after: &Manifest) -> Option<String> {
+    pairs(before, after).find_map(|[old, new]| {
         let endpoints = Endpoints::of(new);
         let at = for_nodes(&endpoints.wanted);
         let mut leaving = old.spec.machines.iter().filter(|one| !has_address(new, &one.address));
@@ -103,7 +103,7 @@ pub(super) fn held(old: &Manifest, new: &Manifest) -> Option<String> {
                 host.name
             )
         });
-        endpoints.stranded().or(gone)
+        endpoints.stranded().or(gone).or_else(|| before.dropped_network_plugin(&old.spec, &new.spec))
     })
 }
 

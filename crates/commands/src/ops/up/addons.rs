@@ -20,8 +20,7 @@ pub(super) async fn check_kernels(
     let (addon, needs) = (BuiltinName::NetworkPolicies, Needs::default());
     let spec = &site.object().spec;
     // For a preset's addon, the checks only warn: nobody has asked for it.
-    let is_supplied =
-        (spec.supplied.fields()).any(|(_, entry)| entry["builtin"]["name"] == addon.as_str());
+    let is_supplied = builtin::is_supplied(spec, addon);
     if !builtin::has(spec, addon) || is_supplied || options.ignore.contains(&Check::Modules) {
         return Ok(());
     }
