@@ -387,7 +387,7 @@ fn tell(request: &Request, change: &Change, log: &mut Log) {
     let object = change.after.as_ref().or(change.before.as_ref()).unwrap();
     let (name, is_deleted) = (&object.id.name, change.after.is_none());
     let text = match object.id.kind {
-        "Secret" => {
+        "Secret" if name.starts_with(TOKEN_PREFIX) => {
             let (id, slot) = log.token(name.trim_start_matches(TOKEN_PREFIX));
             match request.method {
                 Method::DELETE => return log.push(Entry::Revoked(id)),
