@@ -24,7 +24,7 @@ use crate::write_status::{Fence, write_status};
 
 /// A copy is read again after this time, because somebody may have deleted it.
 const PERIOD: Duration = Duration::from_secs(3600);
-/// The same if it could not be written, or if no watch tells when Secrets change.
+/// The same if it could not be written or differs from a Secret, or if no watch tells when Secrets change.
 const SHORT_PERIOD: Duration = Duration::from_secs(30);
 
 /// An attempt to bring the copy up to date.
@@ -109,7 +109,9 @@ async fn attempt<K: Stored>(
 
     let now = context.clock.monotonic();
     let holds = |last: &Arc<Attempt>| {
-        let lasts = last.outcome.is_ok() && secrets.is_some();
+        // The way out of an overwritten key may be to delete the copy, which no watch reports.
+        let is_settled = |copy: &Written| copy.overwritten.is_empty();
+        let lasts = last.outcome.as_ref().is_ok_and(is_settled) && secrets.is_some();
         last.inputs == inputs && (lasts || memory.kept.age(now) < SHORT_PERIOD)
     };
     if let Some(last) = memory.kept.unless_due(now, PERIOD, object).filter(holds) {
