@@ -139,6 +139,26 @@ async fn apply_one(
     if addon.builtin.is_some() && row.hash.is_none() && attempt.applied.is_empty() {
         refuse_foreign(client, &objects).await?;
     }
+    if write_objects(client, addon, &objects, late, row, attempt).await {
+        (row.hash, row.objects, row.message) = (Some(hash), Some(count(objects.len())), None);
+        attempt.checked = Some(clock.monotonic());
+        // Its pods are about to change.
+        published.context.memory.system.forget();
+    }
+    Ok(())
+}
+
+/// Writes the objects that `attempt` has not applied, and notes refusals in `row`. `late` has the index and the outcome of a
+/// write from an earlier reconcile. Returns whether all are applied.
+async fn write_objects(
+    client: &mut AddonClient,
+    addon: &Addon,
+    objects: &[AddonObject],
+    late: Option<(usize, Result<(), String>)>,
+    row: &mut AddonStatus,
+    attempt: &mut AddonAttempt,
+) -> bool {
+    let policy = addon.policy.unwrap_or_default();
     let is_secret = (addon.content_from.iter()).any(|from| from.secret_key_ref.is_some());
     let mut refused = Vec::new();
     for (index, object) in objects.iter().enumerate() {
@@ -165,13 +185,7 @@ async fn apply_one(
             }
         }
     }
-    if refused.is_empty() {
-        (row.hash, row.objects, row.message) = (Some(hash), Some(count(objects.len())), None);
-        attempt.checked = Some(clock.monotonic());
-        // Its pods are about to change.
-        published.context.memory.system.forget();
-    }
-    Ok(())
+    refused.is_empty()
 }
 
 /// Another installation would lose its rights or its settings to ours, and removing the addon would not give them back.

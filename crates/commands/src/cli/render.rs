@@ -148,8 +148,12 @@ pub(super) fn render(
     said += &warned;
     output.write(&rendered)?;
     out.write_all(super::printable(&said).as_bytes())?;
+    Ok(write_next_steps(&objects, &pki_path, out)?)
+}
+
+fn write_next_steps(objects: &Objects, pki: &Path, out: &mut impl Write) -> std::io::Result<()> {
     for control_plane in &objects.control_planes {
-        let path = kubeconfig(&pki_path, control_plane);
+        let path = kubeconfig(pki, control_plane);
         writeln!(out, "kubeconfig: {}", path.display())?;
     }
     for pool in &objects.node_pools {

@@ -127,12 +127,11 @@ impl<'a> Operator<'a> {
     /// What the chart makes of those. The Deployment is the last: its presence says that everything else is there.
     async fn objects(&self, cluster: &Cluster<'_>) -> Result<Vec<Value>, Box<dyn Error>> {
         let proxy = Proxy::of(self.control_plane);
-        let proxy_version = match proxy.secret() {
-            Some(_) => {
-                let read = async |client| Ok(proxy.secret_version(client).await?);
-                Some(cluster.wait(RELEASE, read).await?)
-            }
-            None => None,
+        let proxy_version = if proxy.secret().is_some() {
+            let read = async |client| Ok(proxy.secret_version(client).await?);
+            Some(cluster.wait(RELEASE, read).await?)
+        } else {
+            None
         };
         let mut objects =
             yaml::documents(&self.filled(include_str!("operator.yaml")), yaml::bounded())?;

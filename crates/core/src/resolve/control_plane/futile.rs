@@ -58,6 +58,15 @@ pub fn settings(
             start again; remove the plugin, or first push the image and let Helm take the operator over, as docs/servers.md says";
         checker.fails(Check::FlagCombinations, ARGUMENTS, message);
     }
+    check_api_versions(&mut checker, control_plane);
+    for (path, message) in lost_outputs(control_plane) {
+        checker.fails(Check::Mounts, path, message);
+    }
+    checker.finish().0
+}
+
+fn check_api_versions(checker: &mut Checker, control_plane: &ControlPlane) {
+    let api_server = &control_plane.api_server.component;
     let files = [
         (api_server, "audit-policy-file", "audit.k8s.io/v1"),
         (
@@ -81,10 +90,6 @@ pub fn settings(
             );
         }
     }
-    for (path, message) in lost_outputs(control_plane) {
-        checker.fails(Check::Mounts, path, message);
-    }
-    checker.finish().0
 }
 
 /// The field and a message for each file that a component would write into its container. No message names a machine, or
