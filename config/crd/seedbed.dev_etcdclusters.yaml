@@ -538,7 +538,7 @@ spec:
                           - message: path must be an absolute path without '..', '//' and a trailing '/', for example /etc/example
                             rule: self == '/' || (self.matches('^(/[^/]+)+$') && !self.matches('/\\.\\.?(/|$)'))
                         permissions:
-                          description: Mode, four octal digits. Default "0644".
+                          description: Mode, four octal digits. Default "0600" for content from a Secret, otherwise "0644".
                           maxLength: 4
                           minLength: 3
                           type: string
@@ -1433,7 +1433,7 @@ spec:
                 description: The copy of keys and membership record that outlives this object, if it has machines of its own.
                 properties:
                   message:
-                    description: Why the copy cannot be written, or why another one is not used.
+                    description: Why the copy cannot be written, which Secrets have lost a key that it has, or why another copy is not used.
                     maxLength: 4096
                     type: string
                   secretName:

@@ -313,7 +313,7 @@ spec:
                           - message: path must be an absolute path without '..', '//' and a trailing '/', for example /etc/example
                             rule: self == '/' || (self.matches('^(/[^/]+)+$') && !self.matches('/\\.\\.?(/|$)'))
                         permissions:
-                          description: Mode, four octal digits. Default "0644".
+                          description: Mode, four octal digits. Default "0600" for content from a Secret, otherwise "0644".
                           maxLength: 4
                           minLength: 3
                           type: string
