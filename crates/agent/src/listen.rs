@@ -40,6 +40,21 @@ pub async fn serve(
     tls: Option<Acceptor>,
     shutdown: CancellationToken,
 ) -> std::io::Result<()> {
+    serve_only(listener, |_| true, app, tls, shutdown).await
+}
+
+/// As [`serve`], but closes the connection of a peer unless it `is_admitted`.
+///
+/// # Errors
+/// Connections cannot be accepted any more.
+#[doc(hidden)]
+pub async fn serve_only(
+    listener: TcpListener,
+    is_admitted: impl Fn(IpAddr) -> bool,
+    app: Router,
+    tls: Option<Acceptor>,
+    shutdown: CancellationToken,
+) -> std::io::Result<()> {
     let mut connections = Connections::default();
     loop {
         let accepted = tokio::select! {
@@ -47,6 +62,7 @@ pub async fn serve(
             () = shutdown.cancelled() => return Ok(()),
         };
         let (stream, peer) = match accepted {
+            Ok((_, peer)) if !is_admitted(peer.ip()) => continue,
             Ok(accepted) => accepted,
             // The peer has gone, or there are no free file descriptors or buffers.
             Err(error) if is_passing(&error) => {

@@ -13,12 +13,14 @@ use seedbed_clients::runtime::clock::Clock;
 use seedbed_clients::runtime::health::{self, HealthError, Readiness};
 use seedbed_clients::runtime::lease::{Elector, Leadership, LeaseError, TimingsError};
 use seedbed_clients::runtime::metrics::Metrics;
+use seedbed_clients::runtime::own_cluster::{self, OwnCluster};
 use seedbed_clients::runtime::settings::Settings;
 use seedbed_clients::runtime::telemetry::{self, TelemetryError};
 use seedbed_clients::runtime::{preflight, shutdown};
 use seedbed_controllers::context::Context;
 use seedbed_controllers::first_aid;
 pub use seedbed_controllers::planners;
+use tokio::task::JoinHandle;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -63,13 +65,7 @@ pub async fn run(settings: Settings) -> Result<(), OperatorError> {
     let shutdown = shutdown::on_signal().map_err(OperatorError::Signals)?;
     let (clock, metrics, readiness) = (Clock::system(), Metrics::default(), Readiness::default());
     let met = readiness.gate("start-up check");
-    let listener = health::bind(settings.health_address).await?;
-    let serving = tokio::spawn(health::serve(
-        listener,
-        readiness,
-        metrics.clone(),
-        shutdown.clone(),
-    ));
+    let serving = serve_health(&settings, readiness, metrics.clone(), shutdown.clone()).await?;
 
     let config = seed_config().await?;
     let leadership = Leadership::none(clock.clone());
@@ -114,6 +110,27 @@ pub async fn run(settings: Settings) -> Result<(), OperatorError> {
         served?;
     }
     Ok(())
+}
+
+/// An operator from `seedbed up` is in its Node's network, where all addresses would include the public ones.
+async fn serve_health(
+    settings: &Settings,
+    readiness: Readiness,
+    metrics: Metrics,
+    shutdown: CancellationToken,
+) -> Result<JoinHandle<Result<(), HealthError>>, HealthError> {
+    let address = settings.health_address;
+    if address.ip().is_unspecified()
+        && !own_cluster::has_public_metrics()
+        && let Some(own) = OwnCluster::from_environment()
+    {
+        let endpoints = health::OnNode::bind(own.local.ip(), address.port()).await?;
+        return Ok(tokio::spawn(endpoints.serve(readiness, metrics, shutdown)));
+    }
+    let listener = health::bind(address).await?;
+    Ok(tokio::spawn(health::serve(
+        listener, readiness, metrics, shutdown,
+    )))
 }
 
 /// Runs the controllers while this process holds the Lease.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
@@ -12,7 +12,9 @@ use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use axum::routing::get;
 use bytes::Bytes;
+use futures::future::try_join_all;
 use seedbed_core::bounds::Bound;
+use seedbed_core::domain::is_public;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
@@ -115,6 +117,44 @@ pub async fn serve(
 ) -> Result<(), HealthError> {
     let served = listen::serve(listener, router(readiness, metrics), None, shutdown).await;
     served.map_err(HealthError::Serve)
+}
+
+/// The endpoints of an operator in its Node's network, which has other interfaces than those of the cluster.
+#[doc(hidden)]
+pub struct OnNode {
+    node: IpAddr,
+    listeners: Vec<TcpListener>,
+}
+
+impl OnNode {
+    /// Listens at the address of the `node`, where the kubelet probes, and on loopback, for `kubectl port-forward`.
+    pub async fn bind(node: IpAddr, port: u16) -> Result<Self, HealthError> {
+        let listeners = match TcpListener::bind((node, port)).await {
+            Ok(own) => {
+                let local = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await;
+                [own].into_iter().chain(local).collect()
+            }
+            // Behind a NAT, a Node may report an address that it does not have.
+            Err(_) => vec![bind((Ipv6Addr::UNSPECIFIED, port).into()).await?],
+        };
+        Ok(Self { node, listeners })
+    }
+
+    /// Serves until `shutdown`, but not to the internet, which may reach even a private address through a NAT.
+    pub async fn serve(
+        self,
+        readiness: Readiness,
+        metrics: Metrics,
+        shutdown: CancellationToken,
+    ) -> Result<(), HealthError> {
+        let app = router(readiness, metrics);
+        let is_admitted = |peer: IpAddr| peer.to_canonical() == self.node || !is_public(peer);
+        let servers = self.listeners.into_iter().map(|listener| {
+            listen::serve_only(listener, is_admitted, app.clone(), None, shutdown.clone())
+        });
+        let served = try_join_all(servers).await;
+        served.map(drop).map_err(HealthError::Serve)
+    }
 }
 
 fn router(readiness: Readiness, metrics: Metrics) -> Router {

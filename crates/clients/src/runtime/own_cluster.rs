@@ -10,6 +10,11 @@ const CONTROL_PLANE: &str = "SEEDBED_OWN_CONTROL_PLANE";
 const NODE_IP: &str = "SEEDBED_NODE_IP";
 const NODE_API_PORT: &str = "SEEDBED_NODE_API_PORT";
 
+/// Whether the user has opened the operator's port to everybody.
+pub fn has_public_metrics() -> bool {
+    std::env::var("SEEDBED_PUBLIC_METRICS").is_ok_and(|value| value == "true")
+}
+
 pub struct OwnCluster {
     pub namespace: String,
     pub name: String,

@@ -22,6 +22,19 @@ pub fn is_of_a_machine(address: IpAddr) -> bool {
     !is_special && !address.is_unspecified()
 }
 
+/// Whether the internet may have a route to this address.
+#[doc(hidden)]
+pub fn is_public(address: IpAddr) -> bool {
+    match address.to_canonical() {
+        IpAddr::V4(v4) => {
+            // Those of carriers' NATs and mesh VPNs, and those of labs.
+            let is_reserved = matches!(v4.octets(), [100, 64..128, ..] | [198, 18 | 19, ..]);
+            !(is_reserved || v4.is_private() || v4.is_loopback() || v4.is_link_local())
+        }
+        IpAddr::V6(v6) => matches!(v6.segments(), [0x2000..0x4000, ..]),
+    }
+}
+
 /// An address range in CIDR notation whose host bits are zero.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Cidr(IpNet);

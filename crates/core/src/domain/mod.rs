@@ -32,6 +32,8 @@ mod untrusted;
 mod version;
 
 pub use agent::{Agent, AgentServer};
+#[doc(hidden)]
+pub use cidr::is_public;
 pub use cidr::{Cidr, CidrError, is_of_a_machine};
 pub use cluster::{ApiServer, CaKeyPlacement, ControlPlane, CoreDns, KubeProxy, Profile};
 pub use duration::{DurationError, is_go_duration, parse_go_duration};
