@@ -1085,6 +1085,19 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              firewall:
+                description: Exceptions from what Seedbed closes by default.
+                properties:
+                  allowAnyVXLANSource:
+                    description: Flannel takes packets from hosts that are no Nodes.
+                    type: boolean
+                  allowMetadataService:
+                    description: Pods on servers may reach the metadata service, which has the cluster's keys.
+                    type: boolean
+                  allowPublicAddresses:
+                    description: Flannel may run, unencrypted, between public addresses.
+                    type: boolean
+                type: object
               ignoreChecks:
                 description: "Checks of arguments, settings and patches that only warn. A refusal names its check, unless that guards quorum,\nidentity or other tenants. Default none."
                 items:
@@ -2536,6 +2549,10 @@ spec:
                     description: Its name.
                     maxLength: 253
                     type: string
+                  podsIn:
+                    description: "Set if it only blocks pods: a namespace in which it does."
+                    maxLength: 63
+                    type: string
                 required:
                 - name
                 type: object
@@ -2792,6 +2809,8 @@ spec:
                       - Pods
                       - Service
                       - Name
+                      - NewService
+                      - NewName
                       type: string
                     node:
                       description: "Name of the Node. Absent: all Nodes have this fault."
@@ -3194,8 +3213,16 @@ spec:
                 - since
                 type: object
               unenforcedNetworkPolicies:
-                description: True if the cluster has NetworkPolicies, Seedbed's Flannel, and no DaemonSet that could enforce them.
+                description: True if the cluster has NetworkPolicies, and the pod check has got past its own.
                 type: boolean
+              unenforcingNodes:
+                description: Nodes on which it has.
+                items:
+                  maxLength: 253
+                  type: string
+                maxItems: 8
+                type: array
+                x-kubernetes-list-type: atomic
               version:
                 description: "Version that all machines run: their API servers, not their kubelets. While an upgrade is under way, some run a later\none."
                 maxLength: 32

@@ -212,6 +212,9 @@ pub struct ControlPlaneSpec {
     /// The end-to-end check of each Node. It runs if the control plane has agents.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_check: Option<super::PodCheck>,
+    /// Exceptions from what Seedbed closes by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub firewall: Option<super::Firewall>,
     /// Takes the pods of a dead server or worker out of their Services within seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fast_failover: Option<super::FastFailover>,

@@ -94,9 +94,13 @@ pub struct ControlPlaneStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 10))]
     pub components: Vec<ComponentStatus>,
-    /// True if the cluster has NetworkPolicies, Seedbed's Flannel, and no DaemonSet that could enforce them.
+    /// True if the cluster has NetworkPolicies, and the pod check has got past its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unenforced_network_policies: Option<bool>,
+    /// Nodes on which it has.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8), inner(length(max = 253)))]
+    pub unenforcing_nodes: Vec<String>,
     /// What a change of the endpoint waits for, or who still uses the previous one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024))]

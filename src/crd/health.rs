@@ -85,4 +85,8 @@ pub struct FailingWebhook {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 320))]
     pub configuration: Option<String>,
+    /// Set if it only blocks pods: a namespace in which it does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 63))]
+    pub pods_in: Option<String>,
 }

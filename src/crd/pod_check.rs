@@ -26,6 +26,10 @@ pub enum PodCheckLeg {
     Service,
     /// Resolve the name of a Service.
     Name,
+    /// Connect to a new Service.
+    NewService,
+    /// Resolve the name of a new Service.
+    NewName,
 }
 
 /// What the pod check has found.

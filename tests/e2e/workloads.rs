@@ -95,6 +95,8 @@ pub fn no_pod_was_blamed(site: &Site) -> Result<()> {
         "PodsCutOff",
         "ServicesUnreachable",
         "NamesUnresolved",
+        "ServicesStale",
+        "NamesStale",
     ];
     let events = site.run("kubectl -n clusters get events")?;
     let blamed = Vec::from_iter(

@@ -40,6 +40,7 @@ mod chart;
 mod crd_admission;
 mod diff_cli;
 mod etcd_keyspaces;
+mod firewall;
 mod hostile_inputs;
 mod join_security;
 mod lease;

@@ -81,6 +81,11 @@ fn a_cluster_without_workers_is_open_to_load_balancers_and_is_told_of_unenforced
             .map(|it| it.label("node.kubernetes.io/exclude-from-external-load-balancers"));
         assert_eq!(Vec::from_iter(labels), [None; 3]);
 
+        // A CSI driver could filter packets, and does not.
+        let driver = json!({"name": "driver", "securityContext": {"privileged": true}});
+        let template = json!({"spec": {"hostNetwork": true, "containers": [driver]}});
+        let set = json!({"apiVersion": "apps/v1", "spec": {"selector": {}, "template": template}});
+        user.put(&Id::new("DaemonSet", "kube-system", "csi"), set);
         let policy = json!({"apiVersion": "networking.k8s.io/v1", "spec": {}});
         user.put(&Id::new("NetworkPolicy", "default", "deny"), policy);
         user.waits(150).await;

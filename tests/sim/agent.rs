@@ -13,6 +13,7 @@ use seedbed::machine::{
     Overwrites, Overwritten, Refusal, ReportedFile, RestartProgress, main_image, seen_folders,
 };
 use seedbed_core::machine::leave::LeaveState;
+use seedbed_core::machine::metadata::{self, MetadataOrder, MetadataReport};
 
 use crate::api::{Response, respond};
 use crate::machine::{Disk, Machine, Servers};
@@ -175,6 +176,18 @@ pub fn serve(world: &mut World, name: &str, request: &http::Request<Bytes>) -> R
         ("GET", "/v1/leave") => leave::report(world, name),
         ("POST", "/v1/leave") => leave::take(world, name, request.body()),
         ("GET", "/v1/member") => host::member(machine),
+        ("POST", metadata::ROUTE) => {
+            let order: MetadataOrder = serde_json::from_slice(request.body()).unwrap();
+            assert_eq!(order.machine, agent.settings.machine);
+            let machine = world.machines.get_mut(name).unwrap();
+            let fails = order.blocked && machine.refuses_rules;
+            machine.blocks_metadata = order.blocked && !fails;
+            let failure = fails.then(|| "ip rule fails: Operation not supported".to_owned());
+            respond(
+                200,
+                serde_json::to_string(&MetadataReport { failure }).unwrap(),
+            )
+        }
         ("POST", "/v1/node") => {
             world.machines.get_mut(name).unwrap().is_registered = false;
             respond(204, "")

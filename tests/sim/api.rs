@@ -20,7 +20,7 @@ use serde_json::{Map, Value, json};
 
 use crate::store::{Change, Id, Object, Store, items};
 
-const KINDS: [&str; 29] = [
+const KINDS: [&str; 31] = [
     "APIService",
     "CertificateSigningRequest",
     "ClusterRole",
@@ -30,10 +30,12 @@ const KINDS: [&str; 29] = [
     "CustomResourceDefinition",
     "DaemonSet",
     "Deployment",
+    "EndpointSlice",
     "EtcdCluster",
     "EtcdRestore",
     "Event",
     "Lease",
+    "MutatingWebhookConfiguration",
     "Namespace",
     "NetworkPolicy",
     "Node",

@@ -35,6 +35,12 @@ pub struct Machine {
     pub etcd_fault: Option<MemberFault>,
     pub is_kubelet_stopped: bool,
     pub is_forwarding_off: bool,
+    /// Since then, its kube-proxy has kept its rules as they were.
+    pub proxy_frozen_at: Option<Timestamp>,
+    /// Its kernel takes neither nftables' rules nor routing rules.
+    pub refuses_rules: bool,
+    /// Its agent has added the rules for the metadata service.
+    pub blocks_metadata: bool,
     /// What its member had when it left the quorum. `None`: it is up to date.
     pub old_data: Option<Arc<Data>>,
     /// Its API server ends at its start.
@@ -289,6 +295,9 @@ impl Machine {
             is_on: true,
             is_cut_off: false,
             is_forwarding_off: false,
+            proxy_frozen_at: None,
+            refuses_rules: false,
+            blocks_metadata: false,
             is_etcd_stopped: false,
             etcd_fault: None,
             is_kubelet_stopped: false,

@@ -25,6 +25,7 @@ mod command;
 mod days;
 mod default_backups;
 mod delivery;
+mod effects;
 mod etcd;
 #[path = "../support/etcd_access.rs"]
 mod etcd_access;
@@ -42,6 +43,7 @@ mod network;
 mod network_plugin;
 mod own_seed;
 mod pod_check;
+mod protection;
 mod proxy;
 mod restores;
 mod reviews;

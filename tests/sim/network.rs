@@ -17,6 +17,7 @@ use rustls::CertificateError;
 use seedbed::controllers::{Dialer, Server};
 use seedbed::domain::HostPort;
 use seedbed::etcd::{EtcdApi, EtcdCredentials};
+use seedbed::machine::{KUBELET_CONFIG, MachinePod};
 use seedbed::runtime::lease::Fence;
 use seedbed::workload::ClientError;
 use serde_json::json;
@@ -190,8 +191,19 @@ fn serve_workload(world: &mut World, name: &str, request: &http::Request<Bytes>)
         .response(),
         path if let Some(kinds) = discovery(path) => kinds,
         path if let Some(node) = path.strip_suffix("/proxy/healthz") => {
+            let has_flag = |text: &str| text.contains("--kubelet-certificate-authority=/");
+            let verifies =
+                (machine.disk.text(&MachinePod::ApiServer.manifest())).is_some_and(has_flag);
             let machine = world.machines.get(node.rsplit('/').next().unwrap());
             let answers = machine.is_some_and(|it| it.is_on && !it.is_kubelet_stopped);
+            let config = machine.and_then(|machine| machine.disk.text(KUBELET_CONFIG));
+            let is_issued = |text: &str| {
+                text.contains("serverTLSBootstrap: true") || text.contains("tlsCertFile")
+            };
+            if answers && verifies && !config.is_some_and(is_issued) {
+                let message = "error trying to reach service: tls: failed to verify certificate: x509: certificate signed by unknown authority";
+                return Failure(503, "ServiceUnavailable", message.to_owned()).response();
+            }
             respond(if answers { 200 } else { 503 }, "")
         }
         _ if let Some(refusal) = world.refusal(request) => refusal.response(),

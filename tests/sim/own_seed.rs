@@ -99,7 +99,24 @@ impl World {
             .workloads
             .values()
             .flat_map(|it| it.store.all("ValidatingWebhookConfiguration"));
-        all.any(|it| it["webhooks"][0]["failurePolicy"] == "Fail")
+        all.any(|it| {
+            it["webhooks"][0]["failurePolicy"] == "Fail" && it["webhooks"][0]["rules"].is_null()
+        })
+    }
+
+    /// A webhook with rules is for the pods of the namespace that its selector names.
+    fn has_dead_webhook_for(&self, path: &str) -> bool {
+        let stores = self.workloads.values().map(|workload| &workload.store);
+        let mut all = stores.flat_map(|store| store.all("ValidatingWebhookConfiguration"));
+        all.any(|configuration| {
+            let webhook = &configuration["webhooks"][0];
+            let selected =
+                webhook["namespaceSelector"]["matchLabels"]["kubernetes.io/metadata.name"].as_str();
+            webhook["failurePolicy"] == "Fail"
+                && selected.is_some_and(|namespace| {
+                    path.ends_with(&format!("/namespaces/{namespace}/pods"))
+                })
+        })
     }
 
     fn is_full(&self) -> bool {
@@ -111,9 +128,10 @@ impl World {
         let uri = request.uri().to_string();
         let message = match *request.method() {
             Method::GET | Method::DELETE => return None,
-            _ if self.has_dead_webhook()
-                && uri.contains("/namespaces/")
-                && !uri.contains("/kube-") =>
+            _ if self.has_dead_webhook_for(request.uri().path())
+                || (self.has_dead_webhook()
+                    && uri.contains("/namespaces/")
+                    && !uri.contains("/kube-")) =>
             {
                 r#"Internal error occurred: failed calling webhook "policy.example.net": service "gone" not found"#
             }
@@ -194,6 +212,7 @@ impl World {
         self.workload().run_deployments(now);
         self.run_nodes();
         self.run_pod_check();
+        self.run_firewall();
         self.renew(
             &Id::new("Lease", "kube-system", "kube-controller-manager"),
             15,

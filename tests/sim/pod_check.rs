@@ -1,7 +1,11 @@
 //! The pods of the pod check. A probe fails to reach its peers if either machine forwards no packets.
+//! Only the built-in addon enforces NetworkPolicies.
 
 use jiff::{SignedDuration, Timestamp};
-use seedbed_core::workload::pod_check::{ANNOTATION_PEERS, LABEL, NAME, NAMESPACE, START};
+use seedbed_core::workload::pod_check::canary::{KEY, Target};
+use seedbed_core::workload::pod_check::{
+    ANNOTATION_PEERS, LABEL, NAME, NAMESPACE, PORT_CLOSED, PORT_OPEN, START,
+};
 use serde_json::json;
 
 use crate::store::{Id, Store};
@@ -13,6 +17,9 @@ const ORPHANED: &str = "sim/orphaned";
 /// Kubernetes looks for such pods every 20 s, and then waits for 40 s.
 const QUARANTINE: SignedDuration = SignedDuration::from_secs(60);
 
+/// How long a probe takes to hear of a new Service, and to give up on it.
+const LAG: SignedDuration = SignedDuration::from_secs(45);
+
 impl World {
     /// Does what the DaemonSet's controller, the kubelets and the probes do.
     pub fn run_pod_check(&mut self) {
@@ -23,6 +30,8 @@ impl World {
         let Some(set) = store.get(&Id::new("DaemonSet", NAMESPACE, NAME)) else {
             return;
         };
+        collect_slices(store);
+        let new_name = misses_canary(store, self.dns_frozen_at, now);
         let address = |node: &str| format!("10.244.{}.2", &node[3..]);
         let cut_off = self
             .machines
@@ -47,16 +56,21 @@ impl World {
                 failed.retain(|peer| {
                     machine.is_forwarding_off || cut_off.iter().any(|other| other == peer)
                 });
-                let is_ready = if failed.is_empty() { "True" } else { "False" };
+                let new_service = misses_canary(store, machine.proxy_frozen_at, now);
+                let passes = failed.is_empty() && !new_service && !new_name;
+                let is_ready = if passes { "True" } else { "False" };
                 let started = pod["metadata"]["creationTimestamp"]
                     .as_str()
                     .map_or(now.to_string(), str::to_owned);
-                pod["metadata"]["annotations"][LOG] = json!({"peers": failed}).to_string().into();
+                pod["metadata"]["annotations"][LOG] =
+                    json!({"peers": failed, "newService": new_service, "newName": new_name})
+                        .to_string()
+                        .into();
                 pod["spec"]["nodeName"] = name.as_str().into();
                 pod["status"] = json!({
                     "phase": "Running", "hostIP": machine.address, "podIP": address(name),
                     "conditions": [{"type": "Ready", "status": is_ready}, {"type": "ContainersReady", "status": is_ready}],
-                    "containerStatuses": [{"name": "check", "image": "", "imageID": "", "ready": failed.is_empty(), "restartCount": 0,
+                    "containerStatuses": [{"name": "check", "image": "", "imageID": "", "ready": passes, "restartCount": 0,
                         "state": {"running": {"startedAt": started}}}],
                 });
             } else if stored.is_none() {
@@ -79,7 +93,17 @@ impl World {
             let machine = self.machines.get(pod.text("/spec/nodeName").unwrap());
             if machine.is_some_and(|machine| machine.is_on && !machine.is_kubelet_stopped) {
                 let mut ended = pod.json();
-                ended["status"] = json!({"phase": "Succeeded"});
+                let enforcer = store.get(&Id::new("DaemonSet", NAMESPACE, "network-policies"));
+                let message = if enforcer.is_some() {
+                    PORT_CLOSED
+                } else {
+                    PORT_OPEN
+                };
+                ended["status"] = json!({
+                    "phase": "Succeeded",
+                    "containerStatuses": [{"name": "check", "image": "", "imageID": "", "ready": false, "restartCount": 0,
+                        "state": {"terminated": {"exitCode": 0, "message": message}}}],
+                });
                 store.put(&pod.id, ended, now);
             }
         }
@@ -99,5 +123,30 @@ fn collect_orphan(store: &mut Store, id: &Id, now: Timestamp) {
     };
     if now.duration_since(since.parse().unwrap()) >= QUARANTINE {
         store.delete(id);
+    }
+}
+
+/// Whether a probe keeps failing to reach the newest Service, through a program that may be frozen.
+fn misses_canary(store: &Store, frozen_at: Option<Timestamp>, now: Timestamp) -> bool {
+    let Some(map) = store.get(&Id::new("ConfigMap", NAMESPACE, NAME)) else {
+        return false;
+    };
+    let target: Target = serde_json::from_str(map["data"][KEY].as_str().unwrap()).unwrap();
+    let exists = |kind| {
+        store
+            .get(&Id::new(kind, NAMESPACE, &target.service))
+            .is_some()
+    };
+    let is_unknown = frozen_at.is_some_and(|frozen| target.made > frozen && now >= frozen + LAG);
+    is_unknown || !exists("Service") || !exists("EndpointSlice")
+}
+
+/// As the garbage collector does.
+fn collect_slices(store: &mut Store) {
+    for slice in Vec::from_iter(store.all("EndpointSlice").cloned()) {
+        let owner = slice.text("/metadata/ownerReferences/0/name").unwrap();
+        if store.get(&Id::new("Service", NAMESPACE, owner)).is_none() {
+            store.delete(&slice.id);
+        }
     }
 }

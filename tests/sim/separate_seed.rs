@@ -47,11 +47,11 @@ impl User {
         self.world().seed.store.all(kind).next().unwrap().json()
     }
 
-    fn first_finding(&self) -> Value {
+    pub fn first_finding(&self) -> Value {
         self.status("ControlPlane", "/findings/0")
     }
 
-    fn condition(&self, kind: &'static str, type_: &str) -> String {
+    pub fn condition(&self, kind: &'static str, type_: &str) -> String {
         let conditions = self.status(kind, "/conditions");
         let found = conditions
             .as_array()
@@ -246,6 +246,8 @@ fn a_new_setting_that_cannot_work_reaches_no_machine() {
             &user.first_finding().to_string(),
             &["without audit-policy-file"],
         );
+        // It serves, and is repaired with the last spec.
+        assert_eq!(user.status("ControlPlane", "/health"), "Warning");
         assert_eq!(user.status("ControlPlane", "/machines/0"), before);
 
         let refused = user.sets("ignoreChecks: [FlagCombinations]");

@@ -206,6 +206,10 @@ fn a_change_that_no_leader_has_waits_for_a_person_and_a_renewal_does_not() {
                     && fleet.having("event-ttl").is_empty(),
                 "{findings:#}"
             );
+            assert!(
+                findings[1].is_null() && fleet.status(1)["health"] != "Critical",
+                "{findings:#}"
+            );
         }
 
         let expiry =

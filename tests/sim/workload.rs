@@ -14,7 +14,7 @@ use seedbed::objects::names;
 use seedbed::tokens::NODE_POOL_GROUP;
 use seedbed::tokens::request::{CLIENT_SIGNER, NODES};
 use seedbed_core::out_of_service::turn;
-use seedbed_core::workload::pod_check;
+use seedbed_core::workload::{firewall, pod_check};
 use serde_json::{Value, json};
 
 use crate::api::{Failure, Request, Response, respond};
@@ -80,6 +80,13 @@ impl Workload {
             Some("eviction") => return self.evict(&request.id, now, log),
             Some("approval") => {
                 request.body["status"]["conditions"][0]["lastUpdateTime"] = json!(now)
+            }
+            None if request.id.kind == "Service"
+                && request.id.name.starts_with(pod_check::NAME)
+                && request.is_apply() =>
+            {
+                let last = request.id.name.bytes().fold(0, u8::wrapping_add);
+                request.body["spec"]["clusterIP"] = format!("10.96.1.{last}").into();
             }
             _ => {}
         }
@@ -426,7 +433,7 @@ fn tell(request: &Request, change: &Change, log: &mut Log) {
                 None => format!("notes on Node {name}: {labels}"),
             }
         }
-        _ if object.label(pod_check::LABEL).is_some() => return,
+        _ if object.label(pod_check::LABEL).is_some() || name == firewall::NAME => return,
         "Pod" => match (object.label(PULLS), object.text("/spec/nodeName")) {
             (Some(_), _) if is_deleted => return,
             (Some(program), Some(node)) => {

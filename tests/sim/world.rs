@@ -50,6 +50,8 @@ pub struct World {
     pub is_endpoint_cut_off: bool,
     /// The scheduler crashes on every machine.
     pub is_scheduler_down: bool,
+    /// Since then, CoreDNS has learnt no names.
+    pub dns_frozen_at: Option<jiff::Timestamp>,
     /// The events of type Warning, each as its reason and its note.
     pub warnings: Vec<String>,
     pub log: Log,
@@ -89,6 +91,7 @@ impl World {
             is_endpoint_down: false,
             is_endpoint_cut_off: false,
             is_scheduler_down: false,
+            dns_frozen_at: None,
             warnings: Vec::new(),
             log: Log::default(),
         }

@@ -27,12 +27,14 @@ use super::seed_stage::{Space, lacking};
 use crate::minimal;
 
 /// Condition types of a ControlPlane.
-pub const CONDITIONS: [&str; 13] = [
+pub const CONDITIONS: [&str; 15] = [
     "Available",
     "CertificatesValid",
     "ControllersRunning",
     "EndpointReachable",
     "EtcdHealthy",
+    "FirewallApplied",
+    "KubeletsTrusted",
     "MachineConfigsPublished",
     "Paused",
     "PodsWorking",

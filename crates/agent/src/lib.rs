@@ -12,8 +12,8 @@
 //! kubelet at another endpoint (`rebind`), and reboots (`reboot`). `rejoin` starts a new etcd
 //! member on an old disk, `restore` founds etcd anew, `backups` keeps encrypted backups, `last_line` says why something has
 //! ended, `member` says why etcd does not start, `node` brings a deleted Node back, `leave` stops and erases a machine that
-//! leaves, and `virtual_ip` starts the process for a shared address. `failover` marks the pods of dead machines. `pod_check` is no
-//! part of the agent, but runs from its image.
+//! leaves, and `virtual_ip` starts the process for a shared address. `failover` marks the pods of dead machines, and `metadata`
+//! keeps pods from a cloud's metadata service. `pod_check` is no part of the agent, but runs from its image.
 //!
 //! Apart from backups, the agent never reveals the content of a file and writes only files of the machine config. It connects to
 //! nothing but the static pods of its machine, a new endpoint of its cluster (`reach`), and the ports of kubelets (`failover`).
@@ -58,6 +58,7 @@ cfg_select! {
         mod last_line;
         mod leave;
         mod member;
+        mod metadata;
         mod node;
         mod old_pods;
         mod on_host;

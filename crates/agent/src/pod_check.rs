@@ -1,16 +1,20 @@
 //! `seedbed pod-check`: the probe on each Node, which does what any pod does. `seedbed_core::workload::pod_check` has the design.
 
+mod lag;
+
 use std::io::{self, Write};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use futures::future::join_all;
-use seedbed_core::workload::pod_check::{ECHO_PORT, Failures, PEERS, PEERS_FILE, READY_PORT};
+use seedbed_core::workload::pod_check::{CLOSED_PORT, ECHO_PORT, Failures, PEERS, PEERS_FILE, PORT_CLOSED, PORT_OPEN, READY_PORT};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, lookup_host};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
+
+use self::lag::Lags;
 
 /// The pause between two rounds that pass, and after one that has not.
 const PERIOD: Duration = Duration::from_secs(5);
@@ -22,6 +26,8 @@ const ATTEMPTS: usize = 3;
 /// More than a jumbo frame, so that a wrong MTU shows.
 const ECHO_BYTES: usize = 10_000;
 const CONNECTIONS: usize = 32;
+/// The kubelet copies this file into the status of the pod.
+const TERMINATION_LOG: &str = "/dev/termination-log";
 
 /// Checks for ever. `name` is what to resolve.
 ///
@@ -29,6 +35,8 @@ const CONNECTIONS: usize = 32;
 /// Its ports cannot be opened, or its log cannot be written.
 pub async fn run(name: Option<&str>) -> io::Result<()> {
     let _echo = serve(listen(ECHO_PORT).await?);
+    let _closed = serve(listen(CLOSED_PORT).await?);
+    let mut lags = Lags::default();
     let variable = |name| std::env::var(name).unwrap_or_default();
     let (host, port) = (
         variable("KUBERNETES_SERVICE_HOST"),
@@ -41,10 +49,16 @@ pub async fn run(name: Option<&str>) -> io::Result<()> {
         let peers = std::fs::read_to_string(PEERS_FILE).unwrap_or_default();
         let peers = peers.split(' ').filter_map(|address| address.parse().ok());
         let found = round(peers.take(PEERS).collect(), ECHO_PORT, service, name).await;
+        // While old Services fail, too, rounds come fast, and a new one would show nothing more.
+        if !found.service {
+            lags.try_newest().await;
+        }
         let confirmed = Failures {
             peers: &found.peers & &previous.peers,
             service: found.service && previous.service,
             name: found.name && previous.name,
+            new_service: lags.service.has_lasted(),
+            new_name: lags.name.has_lasted(),
         };
         if reported.as_ref() != Some(&confirmed) {
             writeln!(io::stdout(), "{}", serde_json::to_string(&confirmed)?)?;
@@ -90,7 +104,28 @@ async fn round(
         peers: peers.into_iter().flatten().collect(),
         service,
         name,
+        ..Failures::default()
     }
+}
+
+/// Says in the pod's termination message whether the `probe` answers at the port that its NetworkPolicy closes.
+///
+/// # Errors
+/// That message cannot be written.
+pub async fn knock(probe: IpAddr) -> io::Result<()> {
+    let is_open = stays_open((probe, CLOSED_PORT).into()).await;
+    std::fs::write(TERMINATION_LOG, if is_open { PORT_OPEN } else { PORT_CLOSED })
+}
+
+/// A plugin may need a moment to learn of a new pod.
+async fn stays_open(port: SocketAddr) -> bool {
+    for _ in 0..ATTEMPTS {
+        sleep(RETRY).await;
+        if fails(1, || call(port)).await {
+            return false;
+        }
+    }
+    true
 }
 
 async fn fails<T, F: Future<Output = io::Result<T>>>(
@@ -144,6 +179,16 @@ fn serve(listener: TcpListener) -> AbortOnDropHandle<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_port_is_open_only_if_it_echoes() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let echoing = listener.local_addr().unwrap();
+        let _echo = serve(listener);
+        let found = tokio::join!(stays_open(echoing), stays_open(silent.local_addr().unwrap()));
+        assert_eq!(found, (true, false));
+    }
 
     #[tokio::test]
     async fn a_round_names_what_does_not_answer() {

@@ -29,6 +29,7 @@ use crate::machine::backups::ROUTE as BACKUPS;
 use crate::machine::host::{HostChange, HostReport};
 use crate::machine::leave::ROUTE as LEAVE;
 use crate::machine::member::ROUTE as MEMBER;
+use crate::machine::metadata::ROUTE as METADATA;
 use crate::machine::node::{RESTART_ROUTE as KUBELET, ROUTE as NODE};
 use crate::machine::quota::{QuotaOrder, ROUTE as QUOTA};
 use crate::machine::restore::ROUTE as RESTORE;
@@ -267,6 +268,7 @@ pub fn routes(agent: Arc<Agent>) -> Router {
         .route("/v1/rejoin", post(post_rejoin))
         .route(LEAVE, get(get_leave).post(post_leave))
         .route(MEMBER, get(get_member))
+        .route(METADATA, post(post_metadata))
         .route(NODE, post(post_node))
         .route(KUBELET, post(post_kubelet))
         .route(QUOTA, post(post_quota))
@@ -419,6 +421,18 @@ async fn post_node(State(agent): State<Arc<Agent>>, body: Bytes) -> Response {
 
 async fn post_kubelet(State(agent): State<Arc<Agent>>, body: Bytes) -> Response {
     take(agent, move |settings, _| node::restart_kubelet(settings, &body)).await
+}
+
+async fn post_metadata(
+    State(agent): State<Arc<Agent>>,
+    body: Bytes,
+) -> Result<String, (StatusCode, String)> {
+    let report = agent.work(move |settings| {
+        let order = serde_json::from_slice(&body)
+            .map_err(|error| ChangeError::Unreadable(error.to_string()))?;
+        super::metadata::take(settings, &order, Clock::system().now())
+    });
+    as_json(report.await)
 }
 
 async fn get_leave(State(agent): State<Arc<Agent>>) -> Result<String, (StatusCode, String)> {

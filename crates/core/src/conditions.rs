@@ -77,11 +77,17 @@ types! {
     ENDPOINT_REACHABLE = "EndpointReachable"
     /// A controller manager and a scheduler renew their Leases. Unknown without leader election.
     CONTROLLERS_RUNNING = "ControllersRunning"
-    /// No unanswered admission webhook blocks writes, as a dry run shows.
+    /// No unanswered admission webhook blocks writes or new pods, as dry runs show.
     WRITES_ACCEPTED = "WritesAccepted"
-    /// On each Node, pods start, reach pods on other Nodes, reach a Service and resolve a name. Unknown where that cannot be
-    /// checked. `Ready` does not depend on it.
+    /// On each Node, pods start, reach pods on other Nodes, and reach and resolve old and new Services. Unknown where that
+    /// cannot be checked. `Ready` does not depend on it.
     PODS_WORKING = "PodsWorking"
+    /// The filter for Flannel and the rules for the metadata service are in place. Unknown where neither can be checked.
+    /// `Ready` does not depend on it.
+    FIREWALL_APPLIED = "FirewallApplied"
+    /// API servers accept the certificates of the kubelets that were tried. Unknown unless the spec has them verify kubelets.
+    /// `Ready` does not depend on it.
+    KUBELETS_TRUSTED = "KubeletsTrusted"
 }
 
 /// Longest message that metav1 allows, in bytes.
@@ -255,6 +261,10 @@ reasons! {
     PodCheckFailed
     /// A change reaches machines once the cluster in `rollout.follows` has run it, and has stayed healthy.
     AwaitingLeader
+    /// The filter for Flannel, or a rule for the metadata service, is not in place.
+    FirewallFailed
+    /// API servers refuse the certificate of a kubelet.
+    KubeletUntrusted
 }
 
 impl Reason {
@@ -520,7 +530,7 @@ pub fn without_probes(stored: &[Condition]) -> Vec<Condition> {
     let holds = |old: &&Condition| match old.type_.as_str() {
         AVAILABLE | ETCD_HEALTHY | QUORUM_HEALTHY | MEMBERSHIP_SETTLED | AGENTS_CONNECTED
         | NODES_READY | ENDPOINT_REACHABLE | CONTROLLERS_RUNNING | WRITES_ACCEPTED
-        | PODS_WORKING => false,
+        | PODS_WORKING | FIREWALL_APPLIED | KUBELETS_TRUSTED => false,
         STALLED => !Reason::of(old).is_some_and(Reason::is_of_outage),
         // Machines get nothing new meanwhile.
         UP_TO_DATE => old.status == "False",

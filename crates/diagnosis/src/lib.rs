@@ -159,6 +159,7 @@ fn progress(
 
 /// The phase of an object that is `Reconciling` for this reason. All reasons are listed, so
 /// that a new one needs a decision here.
+#[expect(clippy::too_many_lines, reason = "one line for each reason")]
 fn under_way(reason: Reason) -> Phase {
     match reason {
         Reason::IssuingCertificates
@@ -229,6 +230,8 @@ fn under_way(reason: Reason) -> Phase {
         | Reason::WebhookDown
         | Reason::KubeletDown
         | Reason::PodCheckFailed
+        | Reason::FirewallFailed
+        | Reason::KubeletUntrusted
         | Reason::Blocked => Phase::Degraded,
     }
 }

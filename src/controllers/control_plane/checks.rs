@@ -1,5 +1,5 @@
-//! Checks what a ready API server does not prove: the endpoint, the two controllers, that admission lets writes pass, and that
-//! pods work (`pod_check`).
+//! Checks what a ready API server does not prove: the endpoint, the two controllers, that admission lets writes pass, that
+//! pods work (`pod_check`), and that what should be closed is closed (`protection`).
 //!
 //! Only the diagnosis uses the results. The checks run beside the reconciles, so that no rollout or repair waits for them.
 
@@ -13,12 +13,13 @@ use kube::Client;
 use seedbed_clients::agent::AgentClient;
 use seedbed_clients::kube_ext::call::CallError;
 use seedbed_clients::workload::checks::{dry_run, explain_refusal, renewal};
+use seedbed_clients::workload::pod_admission::blocking_webhook;
 use seedbed_clients::workload::{Readiness, readyz};
 use seedbed_core::conditions::{
-    CONTROLLERS_RUNNING, Conditions, ENDPOINT_REACHABLE, PODS_WORKING, READY, Reason, State,
-    UP_TO_DATE, WRITES_ACCEPTED, is_true,
+    CONTROLLERS_RUNNING, Conditions, ENDPOINT_REACHABLE, FIREWALL_APPLIED, KUBELETS_TRUSTED,
+    PODS_WORKING, READY, Reason, State, UP_TO_DATE, WRITES_ACCEPTED, is_true,
 };
-use seedbed_core::crd::{ControlPlaneStatus, FailingWebhook, NodeFault};
+use seedbed_core::crd::{ControlPlaneSpec, ControlPlaneStatus, FailingWebhook, NodeFault};
 use seedbed_core::domain::{HostPort, rfc3339};
 use seedbed_core::machine::MachinePod;
 use seedbed_core::machine::host::Reach;
@@ -30,10 +31,11 @@ use tokio_util::task::AbortOnDropHandle;
 use super::catching_up;
 use super::live::Live;
 use super::pod_check::{self, Verdict};
+use super::protection;
 use super::published::Published;
 
 /// The conditions, in the order of [`Round::outcomes`], each with the reason for its failure, and how long that lasts before it counts.
-const CHECKS: [(&str, Reason, Duration); 4] = [
+const CHECKS: [(&str, Reason, Duration); 6] = [
     (ENDPOINT_REACHABLE, Reason::EndpointDown, CONFIRMATION),
     (CONTROLLERS_RUNNING, Reason::ControllerDown, CONFIRMATION),
     (WRITES_ACCEPTED, Reason::WebhookDown, CONFIRMATION),
@@ -43,6 +45,13 @@ const CHECKS: [(&str, Reason, Duration); 4] = [
         Reason::PodCheckFailed,
         Duration::from_secs(10),
     ),
+    // A new pod may have to pull its image.
+    (
+        FIREWALL_APPLIED,
+        Reason::FirewallFailed,
+        Duration::from_secs(90),
+    ),
+    (KUBELETS_TRUSTED, Reason::KubeletUntrusted, CONFIRMATION),
 ];
 /// Shortest time between two rounds that pass.
 const PERIOD: Duration = Duration::from_secs(25);
@@ -58,15 +67,21 @@ const COLLECT: Duration = Duration::from_secs(2);
 const RENEWED: SignedDuration = SignedDuration::from_secs(10);
 
 #[derive(Clone, Debug, PartialEq)]
-enum Outcome {
+pub(super) enum Outcome {
     Passed,
     Failed(String),
     Unknown(String),
 }
 
+impl Outcome {
+    pub(super) fn has_failed(&self) -> bool {
+        matches!(self, Self::Failed(_))
+    }
+}
+
 #[derive(Clone, Debug)]
 struct Round {
-    outcomes: [Outcome; 4],
+    outcomes: [Outcome; CHECKS.len()],
     pods: Verdict,
     webhook: Option<FailingWebhook>,
     /// For `status.reachedEndpoint`.
@@ -86,7 +101,7 @@ struct History {
     round: Round,
     ended: Duration,
     /// Since when each check has failed in every round.
-    failing_since: [Option<Duration>; 4],
+    failing_since: [Option<Duration>; CHECKS.len()],
 }
 
 /// What a reconcile knows of the checks.
@@ -101,8 +116,7 @@ pub struct Checked {
 impl History {
     fn after(before: Option<&Self>, round: Round, now: Duration) -> Self {
         let failing_since = std::array::from_fn(|index| {
-            let has_failed = matches!(round.outcomes[index], Outcome::Failed(_));
-            has_failed.then(|| {
+            round.outcomes[index].has_failed().then(|| {
                 before
                     .and_then(|before| before.failing_since[index])
                     .unwrap_or(now)
@@ -152,7 +166,7 @@ impl Checked {
     }
 
     /// Sets the fields that go with the conditions.
-    pub fn report_details(&self, status: &mut ControlPlaneStatus) {
+    pub fn report_details(&self, spec: &ControlPlaneSpec, status: &mut ControlPlaneStatus) {
         let mut webhook = status.failing_webhook.take();
         if let Some(History { round, .. }) = &self.history {
             webhook = round.webhook.clone().or(webhook);
@@ -168,7 +182,11 @@ impl Checked {
                 first.unwrap_or(fault).clone()
             };
             status.node_faults = round.pods.faults.iter().map(with_first_cause).collect();
+            if let Some(policies) = &round.pods.policies {
+                status.unenforcing_nodes = policies.unenforcing_nodes(spec);
+            }
         }
+        status.unenforced_network_policies = (!status.unenforcing_nodes.is_empty()).then_some(true);
         let has_failed = |type_: &str| {
             let is_it = |check: &Condition| check.type_ == type_ && check.status == "False";
             status.conditions.iter().any(is_it)
@@ -281,15 +299,26 @@ fn start(published: &Published<'_>, live: &Live) -> Option<AbortOnDropHandle<Rou
         )
     });
     let pods = pod_check::round(published, live, client.clone());
+    let firewall = protection::firewall(published, live, client.clone());
+    let kubelets = protection::kubelets(published, live, client.clone());
     Some(AbortOnDropHandle::new(tokio::spawn(async move {
-        let ((endpoint, reached), controllers, (writes, webhook), pods) = futures::join!(
+        let ((endpoint, reached), controllers, (writes, webhook), pods, firewall, kubelets) = futures::join!(
             endpoint.boxed(),
             check_leases(&client, leases).boxed(),
             check_writes(&client).boxed(),
-            pods
+            pods,
+            firewall,
+            kubelets
         );
         Round {
-            outcomes: [endpoint, controllers, writes, outcome_of(&pods)],
+            outcomes: [
+                endpoint,
+                controllers,
+                writes,
+                outcome_of(&pods),
+                firewall,
+                kubelets,
+            ],
             pods,
             webhook,
             reached,
@@ -368,6 +397,16 @@ async fn check_leases(client: &Client, components: [(&str, bool); 2]) -> Outcome
 }
 
 async fn check_writes(client: &Client) -> (Outcome, Option<FailingWebhook>) {
+    let (outcome, webhook) = check_lease_admission(client).await;
+    if outcome == Outcome::Passed
+        && let Some((webhook, message)) = blocking_webhook(client).await
+    {
+        return (Outcome::Failed(message), Some(webhook));
+    }
+    (outcome, webhook)
+}
+
+async fn check_lease_admission(client: &Client) -> (Outcome, Option<FailingWebhook>) {
     let refusal = match dry_run(client).await {
         Ok(()) => return (Outcome::Passed, None),
         Err(CallError::Api(error)) => match *error {

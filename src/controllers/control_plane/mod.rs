@@ -29,6 +29,7 @@ pub(crate) mod plan;
 mod pod_check;
 mod probe;
 mod progress;
+mod protection;
 mod publish;
 mod published;
 mod published_spec;
@@ -215,8 +216,6 @@ async fn look_after(
         let id = after_restore::settled_id(observed.etcd.as_ref());
         let applied = Box::pin(addons::apply(&published, &live, id));
         live.addons = permit.while_waiting(applied).await;
-        // The cluster was read before, and an addon may just have brought what enforces them.
-        live.system.has_unenforced_policies &= live.addons == addon_rows::stored_rows(object);
     }
     let followed = Box::pin(endpoint::follow(&published, &live));
     live.endpoints = permit.while_waiting(followed).await;

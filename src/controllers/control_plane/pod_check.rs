@@ -8,12 +8,13 @@ use kube::Client;
 use seedbed_clients::agent::AgentClient;
 use seedbed_clients::dialer::Server;
 use seedbed_clients::kube_ext::call::CallError;
+use seedbed_clients::workload::pod_check::canary::{self, Canary};
 use seedbed_clients::workload::pod_check::{Seen, has_other_policies, keep, look};
-use seedbed_core::crd::{MAX_FINDINGS, NodeFault, PodCheckLeg, RolloutPhase};
+use seedbed_core::crd::{ControlPlaneSpec, MAX_FINDINGS, NodeFault, PodCheckLeg, RolloutPhase};
 use seedbed_core::domain::{HostPort, NodeName};
 use seedbed_core::machine::programs::numbers;
 use seedbed_core::pki::inventory::agent_name;
-use seedbed_core::workload::pod_check::{blame, objects};
+use seedbed_core::workload::pod_check::{addons_hash, blame, objects};
 use serde_json::Value;
 
 use super::live::Live;
@@ -31,11 +32,31 @@ pub struct Verdict {
     /// Probes run, so the next round is worth its requests.
     pub is_running: bool,
     pub is_under_way: bool,
+    /// `None`: this round cannot tell, so the last result stands.
+    pub policies: Option<Policies>,
+}
+
+/// Where NetworkPolicies have no effect.
+#[derive(Clone, Debug, Default)]
+pub struct Policies {
+    nodes: Vec<String>,
+    addons_hash: String,
+}
+
+impl Policies {
+    /// None if the `spec` has other addons by now.
+    pub fn unenforcing_nodes(&self, spec: &ControlPlaneSpec) -> Vec<String> {
+        if self.addons_hash == addons_hash(spec) {
+            self.nodes.clone()
+        } else {
+            Vec::new()
+        }
+    }
 }
 
 /// What to do with the objects of the check.
 enum Wanted {
-    Present([Value; 2]),
+    Present([Value; 2], Canary),
     /// Agents have yet to prove their image, or no Node could run a pod.
     AsTheyAre(&'static str),
     Absent(&'static str),
@@ -62,7 +83,17 @@ fn wanted(published: &Published<'_>, live: &Live) -> Wanted {
     }
     let has_dns = spec.core_dns.as_ref().and_then(|dns| dns.disabled) != Some(true);
     let name = format!("kubernetes.default.svc.{}.", control_plane.dns_domain);
-    Wanted::Present(objects(&agent.image, has_dns.then_some(&name)))
+    let ready = control_plane
+        .machines
+        .iter()
+        .filter(|machine| live.is_ready(&machine.name));
+    let canary = Canary {
+        api_servers: ready
+            .map(|machine| (machine.address, machine.bind_port).into())
+            .collect(),
+        dns_domain: has_dns.then(|| control_plane.dns_domain.clone()),
+    };
+    Wanted::Present(objects(&agent.image, has_dns.then_some(&name)), canary)
 }
 
 pub fn round(
@@ -78,21 +109,40 @@ pub fn round(
         .and_then(|status| status.rollout.as_ref());
     let is_rolling = rollout.is_some_and(|rollout| rollout.phase == RolloutPhase::Rolling);
     let agent = agents(published);
+    let addons_hash = addons_hash(&published.object.spec);
     let checked = async move {
         let unchecked = |why: &str| Verdict {
             unchecked: Some(why.to_owned()),
+            policies: Some(Policies::default()),
             ..Verdict::default()
         };
-        let why_none = match wanted {
-            Wanted::Present(objects) => keep(&client, Some(objects)).await.map(|()| None)?,
-            Wanted::AsTheyAre(why) => Some(why),
-            Wanted::Absent(why) => return keep(&client, None).await.map(|()| unchecked(why)),
+        let (why_none, canary) = match wanted {
+            Wanted::Present(objects, canary) => {
+                keep(&client, Some(objects)).await?;
+                (None, Some(canary))
+            }
+            Wanted::AsTheyAre(why) => (Some(why), None),
+            Wanted::Absent(why) => {
+                keep(&client, None).await?;
+                canary::remove(&client).await?;
+                return Ok(unchecked(why));
+            }
         };
-        let seen = Box::pin(look(&client, !is_rolling, now)).await?;
-        match why_none.filter(|_| seen.nodes.is_empty()) {
-            Some(why) => Ok(unchecked(why)),
-            None => judge(&client, seen, agent).await,
+        let mut seen = Box::pin(look(&client, !is_rolling, &addons_hash, now)).await?;
+        if let Some(why) = why_none.filter(|_| seen.nodes.is_empty()) {
+            return Ok(unchecked(why));
         }
+        // A quota or a policy may refuse Services, and the rest of the check still counts.
+        if let Some(canary) = canary.filter(|_| !is_rolling && !seen.nodes.is_empty())
+            && let Err(error) = Box::pin(canary::renew(&client, &canary, now)).await
+            && !error.is_unreachable()
+        {
+            tracing::warn!(%error, "cannot replace the Service of the pod check");
+            seen.unchecked = Some(
+                "the pod check cannot create its Service; the operator's log says why".to_owned(),
+            );
+        }
+        judge(&client, seen, addons_hash, agent).await
     };
     let failed = |error: CallError| Verdict {
         unchecked: Some(match error.is_unreachable() {
@@ -109,6 +159,7 @@ pub fn round(
 async fn judge(
     client: &Client,
     seen: Seen,
+    addons_hash: String,
     agent: impl Fn(&str, IpAddr) -> Option<AgentClient>,
 ) -> Result<Verdict, CallError> {
     let mut explained = Vec::new();
@@ -140,6 +191,10 @@ async fn judge(
         unchecked,
         is_running: !seen.nodes.is_empty(),
         is_under_way: seen.is_under_way,
+        policies: Some(Policies {
+            nodes: seen.unenforcing,
+            addons_hash,
+        }),
     })
 }
 

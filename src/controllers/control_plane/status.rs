@@ -9,9 +9,9 @@ use seedbed_clients::kube_ext::owner::is_controlled_by;
 use seedbed_core::conditions::set_backed_up;
 use seedbed_core::conditions::{
     AGENTS_CONNECTED, AVAILABLE, CERTIFICATES_VALID, CONTROLLERS_RUNNING, Cause, Conditions,
-    ENDPOINT_REACHABLE, ETCD_HEALTHY, MACHINE_CONFIGS_PUBLISHED, MEMBERSHIP_SETTLED, PAUSED,
-    PODS_WORKING, READY, RECONCILING, Reason, STALLED, State, UP_TO_DATE, WRITES_ACCEPTED,
-    first_to_expire, is_true, without_probes,
+    ENDPOINT_REACHABLE, ETCD_HEALTHY, FIREWALL_APPLIED, KUBELETS_TRUSTED,
+    MACHINE_CONFIGS_PUBLISHED, MEMBERSHIP_SETTLED, PAUSED, PODS_WORKING, READY, RECONCILING,
+    Reason, STALLED, State, UP_TO_DATE, WRITES_ACCEPTED, first_to_expire, is_true, without_probes,
 };
 use seedbed_core::crd::{
     BackupStatus, ControlPlane, ControlPlaneStatus, EtcdCluster, MachineStatus, WaveStatus,
@@ -51,6 +51,8 @@ const TYPES: &[&str] = &[
     CONTROLLERS_RUNNING,
     WRITES_ACCEPTED,
     PODS_WORKING,
+    FIREWALL_APPLIED,
+    KUBELETS_TRUSTED,
 ];
 /// Conditions that `Ready` depends on.
 const NEEDED: [&str; 4] = [
@@ -200,9 +202,8 @@ fn of_the_machines(
     status.kubeconfigs.clone_from(&live.kubeconfigs);
     status.failing_pods.clone_from(&live.system.failing_pods);
     status.components.clone_from(&live.system.components);
-    status.unenforced_network_policies = live.system.has_unenforced_policies.then_some(true);
     status.virtual_ip.clone_from(&live.virtual_ip);
-    live.checked.report_details(status);
+    live.checked.report_details(&facts.object.spec, status);
     status.self_hosted = live.is_self_hosted.then_some(true);
     if let Some(next) = &probed.rollout {
         status.rollout.clone_from(&next.decision.record);

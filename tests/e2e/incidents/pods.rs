@@ -1,9 +1,10 @@
 //! Every Node is Ready and every program runs, but pods do not work.
 
 use anyhow::{Result, ensure};
+use serde_json::json;
 use testbed::images::content::TOOLS_IMAGE;
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, eventually};
 
 pub fn no_forwarding(cluster: &Cluster) -> Result<()> {
     let file = "/etc/sysctl.d/99-sysctl.conf";
@@ -56,6 +57,68 @@ pub fn dropped_large_packets(cluster: &Cluster) -> Result<()> {
 
 pub fn blocked_dns(cluster: &Cluster) -> Result<()> {
     is_found(cluster, "forward", "th dport 53", "NamesUnresolved")
+}
+
+pub fn frozen_kube_proxy(cluster: &Cluster) -> Result<()> {
+    let signal = |name: &str| {
+        let task = "$(ctr -n k8s.io containers ls -q 'labels.\"io.kubernetes.container.name\"==kube-proxy')";
+        let script = format!(
+            "for task in {task}; do ctr -n k8s.io tasks kill -s {name} $task || true; done"
+        );
+        cluster.on(4, &script)
+    };
+    signal("SIGSTOP")?;
+    cluster.finds_first("ServicesStale", Some(4))?;
+    signal("SIGCONT").map(drop)
+}
+
+/// CoreDNS stays Ready, and answers from what it knew.
+pub fn stale_dns(cluster: &Cluster) -> Result<()> {
+    let pods = cluster.run(
+        "kubectl -n kube-system get pods -l k8s-app=kube-dns -o jsonpath={.items[*].status.podIP}",
+    )?;
+    let to_api = format!(
+        "ct original ip saddr {{ {} }} tcp dport 6443",
+        pods.replace(' ', ", ")
+    );
+    for server in 1..=4 {
+        cluster.block_at(server, &["input", "forward"], &[&to_api])?;
+    }
+    let advice = cluster.finds_first("NamesStale", None)?;
+    (1..=4).try_for_each(|server| cluster.unblock(server))?;
+    cluster.follow(&advice).map(drop)
+}
+
+pub fn webhook_for_pods(cluster: &Cluster) -> Result<()> {
+    let webhook = json!({
+        "apiVersion": "admissionregistration.k8s.io/v1", "kind": "MutatingWebhookConfiguration", "metadata": {"name": "injector"},
+        "webhooks": [{
+            "name": "injector.example.net", "admissionReviewVersions": ["v1"], "sideEffects": "None", "failurePolicy": "Fail",
+            "clientConfig": {"service": {"namespace": "default", "name": "gone"}},
+            "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "kube-public"}},
+            "rules": [{"apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods"], "operations": ["CREATE"]}],
+        }],
+    });
+    cluster.run(&format!("echo '{webhook}' | kubectl create -f -"))?;
+    cluster.repairs("PodsBlocked", None)?;
+    cluster.is_healthy()?;
+    cluster
+        .run("kubectl delete mutatingwebhookconfiguration injector")
+        .map(drop)
+}
+
+/// The filter's pod brings the rules back, with the three other Nodes.
+pub fn flushed_firewall(cluster: &Cluster) -> Result<()> {
+    cluster.on(4, "nft delete table inet seedbed")?;
+    eventually("the filter to return", || {
+        cluster.on(
+            4,
+            "nft list chain inet seedbed nodes | grep -c saddr | grep -x 3",
+        )
+    })?;
+    ensure!(cluster.condition("FirewallApplied")? == "True");
+    ensure!(cluster.condition("KubeletsTrusted")? != "False");
+    Ok(())
 }
 
 /// Has the worker drop these `packets`.

@@ -130,6 +130,8 @@ fn check_what_ready_means(cluster: &Cluster<'_>, machines: &[Arc<Machine>]) -> R
         let answer = soon(|| cluster.kubectl_at(machine, &["get", "--raw=/readyz"]))?;
         ensure!(answer == "ok", "{}: {answer}", machine.name());
         check_marks(cluster, machine)?;
+        // Only the rule is read. `tests/seed/firewall.rs` tries it, against a mock.
+        machine.shell_output("ip rule list pref 2 | grep 'to 169.254.0.0/16 .*prohibit'")?;
     }
     let objects = |namespace: &str, names: &[&str]| {
         let all = [&["-n", namespace, "get", "-o", "name"], names].concat();

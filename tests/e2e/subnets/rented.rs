@@ -23,12 +23,17 @@ pub fn private_network(site: &Site) -> Result<()> {
     let said = site.run(&format!("{INIT} && time {UP}"))?;
     tell("rented", &said);
     ensure!(!said.contains("203.0.113.1:6443 does not answer"));
-    ensure!(said.matches("[firewall]").count() == 1);
+    ensure!(!said.contains("[firewall]"));
     let nodes = site
         .run(r#"kubectl get nodes -o 'jsonpath={..addresses[?(@.type=="InternalIP")].address}'"#)?;
     ensure!(nodes == "10.1.0.1 10.1.0.2 10.1.0.3", "{nodes}");
     start_application(site)?;
     is_healthy(site)?;
+    for number in 1..=3 {
+        site.fails(&format!(
+            "timeout 2 bash -c ': </dev/tcp/203.0.113.{number}/10271'"
+        ))?;
+    }
 
     let first = site.server(1);
     first.power_off()?;
@@ -36,14 +41,20 @@ pub fn private_network(site: &Site) -> Result<()> {
     site.finds("MachineDown", Some(first)).map(drop)
 }
 
-/// Follows the rules that `init` and `up` print, for both firewalls.
+/// `up` refuses them unasked. Without Seedbed's filter, it prints rules for both firewalls.
 pub fn only_public_addresses(site: &Site) -> Result<()> {
     let servers = &site.servers.servers;
     Servers::install_packages(&servers[1], "firewalld")?;
     servers[1].shell_output("systemctl start dbus && systemctl disable -q --now firewalld")?;
     rent(&site.servers)?;
-    let (of_init, of_up) = (site.run(INIT)?, site.run(&format!("{UP} --check"))?);
+    let of_init = site.run(INIT)?;
     tell("rented", &of_init);
+    let refusal = site.fails(&format!("{UP} --check"))?;
+    ensure!(of_init.contains("allowPublicAddresses") && refusal.contains("allowPublicAddresses"));
+    site.run(
+        r"sed -i 's/^  addons:/  firewall: {allowPublicAddresses: true, allowAnyVXLANSource: true}\n&/' cluster.yaml",
+    )?;
+    let of_up = site.run(&format!("{UP} --check"))?;
     let rules = |said: &str, firewall: &str| {
         let mut lines = said
             .lines()
@@ -55,8 +66,7 @@ pub fn only_public_addresses(site: &Site) -> Result<()> {
         anyhow::Ok(commands.to_owned())
     };
     for (server, firewall) in servers.iter().zip(["ufw", "firewalld", "ufw"]) {
-        let commands = rules(&of_init, firewall)?;
-        ensure!(commands == rules(&of_up, firewall)?, "{of_up}");
+        let commands = rules(&of_up, firewall)?;
         Servers::install_packages(server, firewall)?;
         server.shell_output(&commands)?;
     }

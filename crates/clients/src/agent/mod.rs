@@ -17,6 +17,7 @@ use seedbed_core::domain::HostPort;
 use seedbed_core::machine::host::{HostChange, HostReport};
 use seedbed_core::machine::leave::{self, LeaveOrder, LeaveReport};
 use seedbed_core::machine::member::{self, MemberReport};
+use seedbed_core::machine::metadata::{self, MetadataOrder, MetadataReport};
 use seedbed_core::machine::notes::Confirmation;
 use seedbed_core::machine::quota::{self, QuotaOrder};
 use seedbed_core::machine::restore::{self, RestoreOrder, RestoreReport};
@@ -155,6 +156,16 @@ impl AgentClient {
     pub async fn restart_kubelet(&self, machine: &str) -> Result<(), AgentError> {
         let sent = self.call(Method::POST, node::RESTART_ROUTE, machine.into());
         sent.await.map(drop)
+    }
+
+    /// Keeps the pods of the machine from its metadata service, or lets them reach it.
+    pub async fn guard_metadata(
+        &self,
+        order: &MetadataOrder,
+    ) -> Result<MetadataReport, AgentError> {
+        let body = serde_json::to_vec(order).map_err(AgentError::not_sent)?;
+        let text = self.call(Method::POST, metadata::ROUTE, body).await?;
+        serde_json::from_str(&text).map_err(AgentError::unreadable)
     }
 
     /// How far the machine is with stopping.

@@ -13,7 +13,8 @@
 //! accept writes (`writes`), and a controller manager and a scheduler have to lead (`leaders`).
 //!
 //! `addon_client` applies the manifests of users, `system_pods` finds those that do not run, and `dns` whether CoreDNS is spread.
-//! `pod_check` tries on each Node what any pod needs.
+//! `pod_check` tries on each Node what any pod needs, `firewall` keeps strangers out of Flannel's network, and `kubelets` tries
+//! their certificates. `pod_admission` finds the webhooks that block pods.
 //!
 //! This module never deletes an object that kubeadm would make, not even those of an addon that was disabled later. Nor does
 //! kubeadm. The operator never makes Secret `kubeadm-certs`, because machines get their keys by machine config, but a person
@@ -29,11 +30,18 @@ pub mod checks;
 pub mod client;
 mod dns;
 mod drain;
+#[doc(hidden)]
+pub mod firewall;
+#[doc(hidden)]
+pub mod kubelets;
 mod leaders;
 #[doc(hidden)]
 pub mod network_plugin;
 mod nodes;
+mod own_objects;
 pub mod pages;
+#[doc(hidden)]
+pub mod pod_admission;
 #[doc(hidden)]
 pub mod pod_check;
 mod prepull;

@@ -1,6 +1,9 @@
 //! Keeps the objects of the pod check in a workload cluster, and reads its results. `seedbed_core::workload::pod_check` has the design.
 
+pub mod canary;
 mod pod;
+mod policies;
+mod start;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -10,34 +13,28 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::{Event, Pod};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
-use kube::api::{DeleteParams, DynamicObject, ListParams, LogParams, Patch};
+use kube::api::{ListParams, LogParams, Patch};
 use kube::core::{ApiResource, PartialObjectMeta};
-use kube::{Api, Client, ResourceExt};
+use kube::{Api, Client};
 use seedbed_core::bounds::Bound;
 use seedbed_core::crd::{NodeFault, PodCheckLeg};
-use seedbed_core::domain::{rfc3339, sha256_hex, untrusted};
+use seedbed_core::domain::untrusted;
 use seedbed_core::workload::pod_check::{
-    ANNOTATION_PEERS, ANNOTATION_STARTED, Failures, LABEL, NAME, NAMESPACE, Suspect, peers,
-    start_pod,
+    ANNOTATION_PEERS, Failures, LABEL, NAME, NAMESPACE, Suspect, peers,
 };
 use serde_json::{Value, json};
 
 use self::pod::{CheckPod, State};
-use super::FIELD_MANAGER;
-use super::client::{CALL_DEADLINE, patch_params, post_params};
+use super::client::{CALL_DEADLINE, patch_params};
+use super::own_objects::keep_object;
 use super::pages::{has_objects_where, pages};
-use crate::kube_ext::apply::server_side_apply;
 use crate::kube_ext::call::{CallError, is_outdated, send, within};
 use crate::kube_ext::read::Foreign;
 
 impl Foreign for Event {}
 
-const ANNOTATION_HASH: &str = "seedbed.dev/hash";
 /// Most pods that one round writes to, and most that it looks into. Later rounds take the others.
 const AT_ONCE: usize = 32;
-/// How often each Node starts a pod, and how often while another pod waits there.
-const START_PERIOD: SignedDuration = SignedDuration::from_mins(10);
-const START_RETRY: SignedDuration = SignedDuration::from_mins(1);
 /// How long a pod may take to start, and how long a Node's network may take once the Node is Ready.
 const STARTING: SignedDuration = SignedDuration::from_secs(45);
 
@@ -56,6 +53,8 @@ pub struct Seen {
     pub unchecked: Option<String>,
     /// A short-lived pod has yet to end, or probes have yet to get their peers.
     pub is_under_way: bool,
+    /// Nodes on which a pod has got past the check's NetworkPolicy, if the cluster has others.
+    pub unenforcing: Vec<String>,
 }
 
 fn resources() -> [ApiResource; 2] {
@@ -68,20 +67,8 @@ fn resources() -> [ApiResource; 2] {
 /// Makes the `objects` exist as they are given; `None`: deletes them.
 pub async fn keep(client: &Client, objects: Option<[Value; 2]>) -> Result<(), CallError> {
     for (index, resource) in resources().iter().enumerate() {
-        let api = Api::<DynamicObject>::namespaced_with(client.clone(), NAMESPACE, resource);
-        let stored = within(CALL_DEADLINE, api.get_metadata_opt(NAME)).await?;
-        let Some(mut object) = objects.as_ref().map(|objects| objects[index].clone()) else {
-            if stored.is_some() {
-                let params = DeleteParams::background();
-                within(CALL_DEADLINE, send(&api, |to| to.delete(NAME, &params))).await?;
-            }
-            continue;
-        };
-        let hash = sha256_hex(object.to_string());
-        if stored.is_none_or(|stored| stored.annotations().get(ANNOTATION_HASH) != Some(&hash)) {
-            object["metadata"]["annotations"][ANNOTATION_HASH] = hash.into();
-            server_side_apply(client, resource, &object, FIELD_MANAGER, CALL_DEADLINE).await?;
-        }
+        let wanted = objects.as_ref().map(|objects| objects[index].clone());
+        keep_object(client, resource, NAME, wanted).await?;
     }
     Ok(())
 }
@@ -96,8 +83,13 @@ pub async fn has_other_policies(client: &Client, is_beside_dns: bool) -> Result<
     has_objects_where(&api, ListParams::default().labels(&format!("!{LABEL}"))).await
 }
 
-/// One round. Short-lived pods are only made if it `may_start` them.
-pub async fn look(client: &Client, may_start: bool, now: Timestamp) -> Result<Seen, CallError> {
+/// One round. Short-lived pods are only made if it `may_start` them. `addons_hash` is that of the present spec.
+pub async fn look(
+    client: &Client,
+    may_start: bool,
+    addons_hash: &str,
+    now: Timestamp,
+) -> Result<Seen, CallError> {
     let api = Api::<Pod>::namespaced(client.clone(), NAMESPACE);
     let (ours, most) = (
         ListParams::default().labels(LABEL),
@@ -109,15 +101,9 @@ pub async fn look(client: &Client, may_start: bool, now: Timestamp) -> Result<Se
     let running = Vec::from_iter(probes.iter().filter(|pod| pod.running().is_some()));
     let mut seen = Seen {
         are_all_unready: running.iter().all(|pod| !pod.is_ready),
+        unchecked: why_unchecked(&probes),
         ..Seen::default()
     };
-    seen.unchecked = probes.iter().find_map(|pod| match &pod.state {
-        State::Unfit(why) => Some(format!("the pod check does not run on {}: {why}", pod.node)),
-        _ => None,
-    });
-    if probes.is_empty() {
-        seen.unchecked = Some(format!("DaemonSet {NAME} in {NAMESPACE} has no pods yet"));
-    }
     for pod in running.iter().filter(|pod| pod.is_ready) {
         seen.nodes
             .extend(pod.running().map(|[_, own]| (own, pod.node.clone())));
@@ -152,9 +138,27 @@ pub async fn look(client: &Client, may_start: bool, now: Timestamp) -> Result<Se
     seen.stuck.sort_by(|one, other| one.node.cmp(&other.node));
     seen.stuck.dedup_by(|one, other| one.node == other.node);
     let has_introduced = introduce(&api, &running).await?;
-    let is_starting = Box::pin(start(&api, &running, &starts, may_start, now)).await?;
-    seen.is_under_way = has_introduced || is_starting;
+    let round = start::Round {
+        api: &api,
+        probes: &running,
+        starts: &starts,
+        addons_hash,
+        now,
+    };
+    let started = Box::pin(round.run(may_start)).await?;
+    seen.is_under_way = has_introduced || started.is_under_way;
+    seen.unenforcing = started.unenforcing;
     Ok(seen)
+}
+
+fn why_unchecked(probes: &[CheckPod]) -> Option<String> {
+    if probes.is_empty() {
+        return Some(format!("DaemonSet {NAME} in {NAMESPACE} has no pods yet"));
+    }
+    probes.iter().find_map(|pod| match &pod.state {
+        State::Unfit(why) => Some(format!("the pod check does not run on {}: {why}", pod.node)),
+        _ => None,
+    })
 }
 
 /// The probe of a deleted Node stays Ready for a minute, until Kubernetes collects it. Calls to it count for nothing.
@@ -234,7 +238,11 @@ async fn examine(
 }
 
 /// Whether a Node exists, and has been Ready for long enough to have its network.
-async fn has_settled(client: &Client, name: &str, now: Timestamp) -> Result<bool, CallError> {
+pub(super) async fn has_settled(
+    client: &Client,
+    name: &str,
+    now: Timestamp,
+) -> Result<bool, CallError> {
     let node = super::node(client, name).await?;
     let conditions = node.and_then(|node| node.status?.conditions);
     let mut ready = conditions
@@ -255,84 +263,6 @@ async fn introduce(api: &Api<Pod>, running: &[&CheckPod]) -> Result<bool, CallEr
     });
     let patches = Vec::from_iter(outdated.take(AT_ONCE));
     Ok(!try_join_all(patches).await?.is_empty())
-}
-
-/// Deletes the short-lived pods that have ended, and makes those that are due. Returns whether one is starting.
-async fn start(
-    api: &Api<Pod>,
-    running: &[&CheckPod],
-    starts: &[CheckPod],
-    may_start: bool,
-    now: Timestamp,
-) -> Result<bool, CallError> {
-    let params = DeleteParams::background();
-    let ended = starts
-        .iter()
-        .filter(|pod| matches!(pod.state, State::Ended | State::Unfit(_)));
-    let deletions = Vec::from_iter(
-        ended
-            .take(AT_ONCE)
-            .map(|pod| unless_gone(send(api, |to| to.delete(&pod.name, &params)))),
-    );
-    try_join_all(deletions).await?;
-    let is_starting = starts.iter().any(
-        |pod| matches!(pod.state, State::Waiting(since) if now.duration_since(since) < STARTING),
-    );
-    if !may_start || running.is_empty() {
-        return Ok(is_starting);
-    }
-    let client = api.clone().into_client();
-    let waiting = nodes_with_waiting_pods(&client, now).await?;
-    let is_due = |probe: &&&CheckPod| {
-        let period = if waiting.contains(&probe.node) {
-            START_RETRY
-        } else {
-            START_PERIOD
-        };
-        now.duration_since(probe.last_start).abs() >= period
-            && starts.iter().all(|pod| pod.node != probe.node)
-    };
-    let mut creations = Vec::new();
-    for probe in running.iter().filter(is_due).take(AT_ONCE) {
-        let client = &client;
-        creations.push(async move {
-            annotate(api, probe, ANNOTATION_STARTED, rfc3339(now)).await?;
-            let node = super::node(client, &probe.node).await?;
-            // A drain would wait for the pod.
-            if node.is_none_or(|node| {
-                node.spec
-                    .is_some_and(|spec| spec.unschedulable == Some(true))
-            }) {
-                return Ok(());
-            }
-            let pod = start_pod(&probe.image, &probe.node, &probe.name, &probe.uid).to_string();
-            unless_gone(send(api, |to| to.create(&post_params(), pod.into_bytes()))).await
-        });
-    }
-    Ok(!try_join_all(creations).await?.is_empty() || is_starting)
-}
-
-/// A pod of a user may wait for a reason of its own, so it is only a reason to try one of ours.
-async fn nodes_with_waiting_pods(
-    client: &Client,
-    now: Timestamp,
-) -> Result<BTreeSet<String>, CallError> {
-    let pending = ListParams::default().fields("status.phase=Pending,spec.nodeName!=");
-    let node = |pod: Pod| {
-        let since = pod::lacks_sandbox_since(&pod)?;
-        pod.spec?
-            .node_name
-            .filter(|_| now.duration_since(since) >= STARTING / 3)
-    };
-    let (nodes, _) = pages(
-        &Api::all(client.clone()),
-        &pending,
-        8 * AT_ONCE,
-        Bound::KeptBytes,
-        node,
-    )
-    .await?;
-    Ok(nodes.into_iter().collect())
 }
 
 async fn annotate(

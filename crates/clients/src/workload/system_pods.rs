@@ -1,7 +1,5 @@
 //! The pods that the whole cluster depends on: how many are ready, and which crash or cannot start.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
@@ -9,15 +7,14 @@ use kube::api::ListParams;
 use kube::core::Selector;
 use kube::{Api, Client};
 use seedbed_core::bounds::Bound;
-use seedbed_core::builtin;
-use seedbed_core::crd::{BuiltinName, ComponentStatus, FailingPod};
+use seedbed_core::crd::{ComponentStatus, FailingPod};
 use seedbed_core::domain::{NodeName, untrusted};
+use seedbed_core::workload::firewall;
 
 use super::client::CALL_DEADLINE;
 use super::dns::CrowdedDns;
 use super::drain_rules::is_mirror;
 use super::pages::pages;
-use super::pod_check::has_other_policies;
 use crate::kube_ext::call::{CallError, within};
 use crate::kube_ext::read::{Foreign, get_opt};
 
@@ -33,7 +30,6 @@ pub struct SystemPods {
     pub components: Vec<ComponentStatus>,
     /// Static pods of the control plane, and one for each component at most.
     pub failing_pods: Vec<FailingPod>,
-    pub has_unenforced_policies: bool,
 }
 
 impl SystemPods {
@@ -60,16 +56,7 @@ pub async fn system_pods(
     deployments: [Option<(&str, &str)>; 2],
 ) -> Result<(SystemPods, Option<CrowdedDns>), CallError> {
     let (sets, all) = (Api::all(client.clone()), ListParams::default());
-    let has_filter = AtomicBool::new(false);
-    let keep = |set| {
-        has_filter.fetch_or(may_enforce_policies(&set), Ordering::Relaxed);
-        of_network(set)
-    };
-    let (mut owners, are_all) = pages(&sets, &all, MOST - 2, Bound::KeptBytes, keep).await?;
-    let has_flannel = (owners.iter()).any(|(it, _)| {
-        it.namespace == builtin::NAMESPACE && it.name == BuiltinName::Flannel.as_str()
-    });
-    let ignores_policies = has_flannel && are_all && !has_filter.into_inner();
+    let (mut owners, _) = pages(&sets, &all, MOST - 2, Bound::KeptBytes, of_network).await?;
     owners.sort_by_key(|(component, _)| component.name != "kube-proxy");
     let mut crowded = None;
     if let Some((mut dns, selector)) = core_dns(client).await?.and_then(of_deployment) {
@@ -85,10 +72,7 @@ pub async fn system_pods(
                 .and_then(of_deployment),
         );
     }
-    let mut found = SystemPods {
-        has_unenforced_policies: ignores_policies && has_other_policies(client, false).await?,
-        ..SystemPods::default()
-    };
+    let mut found = SystemPods::default();
     let static_pods = ListParams::default().labels("tier=control-plane");
     let pods = Api::namespaced(client.clone(), "kube-system");
     found.failing_pods = pages(
@@ -121,23 +105,13 @@ pub async fn core_dns(client: &Client) -> Result<Option<Deployment>, CallError> 
     within(CALL_DEADLINE, get_opt(&deployments, "coredns")).await
 }
 
-/// Whether its pods can filter the traffic of their Nodes, and are not known to do something else.
-fn may_enforce_policies(set: &DaemonSet) -> bool {
-    let pods = set.spec.template.spec.iter();
-    let pods = pods.filter(|pod| pod.host_network == Some(true));
-    let containers = pods.flat_map(|pod| &pod.containers);
-    let others = containers.filter(|it| !["kube-proxy", "flannel"].contains(&&*it.name));
-    others.flat_map(|it| &it.security_context).any(|rights| {
-        let mut added = rights.capabilities.iter().flat_map(|it| &it.add).flatten();
-        rights.privileged == Some(true) || added.any(|name| name == "NET_ADMIN")
-    })
-}
-
 /// `None`: it is not part of the Nodes' network.
 fn of_network(set: DaemonSet) -> Option<Owner> {
     let (pod, status) = set.spec.template.spec.zip(set.status)?;
     if pod.host_network != Some(true)
         || pod.priority_class_name.as_deref() != Some("system-node-critical")
+        // No application needs it, and it has a check of its own.
+        || set.metadata.name.as_deref() == Some(firewall::NAME)
     {
         return None;
     }

@@ -2,6 +2,7 @@
 
 use std::error::Error;
 use std::io;
+use std::net::IpAddr;
 
 use seedbed_agent::{self as agent, Settings};
 use seedbed_clients::runtime::telemetry::{self, LogFormat};
@@ -31,6 +32,9 @@ pub(super) enum Command {
         /// A name to resolve.
         #[arg(long)]
         resolve: Option<String>,
+        /// Only try whether a NetworkPolicy protects the probe at this address.
+        #[arg(long)]
+        knock: Option<IpAddr>,
     },
 }
 
@@ -45,7 +49,10 @@ pub(super) fn run(command: &Command) -> Result<(), Box<dyn Error>> {
             executor()?.block_on(agent::restart_kubelet(settings));
             Ok(())
         }
-        Command::PodCheck { resolve } => Ok(check_pods(resolve.as_deref())?),
+        Command::PodCheck {
+            knock: Some(probe), ..
+        } => Ok(executor()?.block_on(agent::pod_check::knock(*probe))?),
+        Command::PodCheck { resolve, .. } => Ok(check_pods(resolve.as_deref())?),
         Command::RestoreEtcd(settings) => Ok(agent::restore_etcd(settings)?),
         Command::VirtualIp(machine) => executor()?
             .block_on(async { Ok(virtual_ip::run(machine, shutdown::on_signal()?).await?) }),

@@ -2,6 +2,8 @@
 
 use std::net::IpAddr;
 
+use seedbed_core::domain::is_public;
+
 use super::facts::Facts;
 use super::{Host, Network};
 
@@ -12,18 +14,17 @@ pub(crate) struct Rules {
     pub ranges: Vec<String>,
     /// `None`: it has no API server.
     pub api_port: Option<u16>,
+    pub pod_network: PodNetwork,
 }
 
-/// Whether the internet may have a route to it.
-pub(crate) fn is_public(address: IpAddr) -> bool {
-    match address {
-        IpAddr::V4(v4) => {
-            // Those of carriers' NATs and mesh VPNs, and those of labs.
-            let is_reserved = matches!(v4.octets(), [100, 64..128, ..] | [198, 18 | 19, ..]);
-            !(is_reserved || v4.is_private() || v4.is_loopback() || v4.is_link_local())
-        }
-        IpAddr::V6(v6) => matches!(v6.segments(), [0x2000..0x4000, ..]),
-    }
+/// What keeps strangers out of the pod network.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum PodNetwork {
+    /// Nothing of Seedbed's: it is another plugin's, or the spec has turned the filter off.
+    #[default]
+    Unfiltered,
+    /// Seedbed's filter for Flannel.
+    Filtered,
 }
 
 impl Rules {
@@ -33,6 +34,7 @@ impl Rules {
             machines: machines.filter_map(|it| it.address).collect(),
             ranges: network.ranges.clone(),
             api_port: network.api_ports.get(&host.name).copied(),
+            pod_network: network.pod_network,
         }
     }
 
@@ -56,10 +58,13 @@ impl Rules {
         )
     }
 
-    /// What the internet can do to a machine that has this `address` in the cluster. A private one does not protect it, because
-    /// VXLAN and the kubelet listen at all addresses.
+    /// What the internet can do to a machine that has this `address` in the cluster. Without Seedbed's filter, a private one does
+    /// not protect it, because VXLAN listens at all addresses.
     pub(crate) fn exposure(&self, facts: &Facts, address: IpAddr) -> Option<String> {
         const PLAIN: &str = "etcd and the pods use public addresses, and the pods' traffic is not encrypted; give the servers a private network";
+        if self.pod_network != PodNetwork::Unfiltered {
+            return None;
+        }
         let mut own = facts.networks().map(|own| own.addr());
         let is_open = own.any(|own| is_public(own) && own.is_ipv6() == address.is_ipv6());
         // A machine that has joined is not asked about its firewall.

@@ -77,6 +77,9 @@ pub(crate) struct Network {
     pub images: Vec<String>,
     /// That plugin is known to need VXLAN.
     pub uses_vxlan: bool,
+    pub pod_network: firewall::PodNetwork,
+    /// The spec has Flannel, and does not accept public addresses for it.
+    pub refuses_public_addresses: bool,
     /// The cluster has the addon `network-policies`.
     pub enforces_policies: bool,
     /// The machines that this command has tried already.

@@ -7,8 +7,9 @@ use std::fmt::Write;
 use std::net::IpAddr;
 
 use futures::{StreamExt, stream};
-use seedbed_core::domain::untrusted;
+use seedbed_core::domain::{is_public, untrusted};
 use seedbed_core::machine_config::script::Needs;
+use seedbed_core::workload::firewall::public_refusal;
 
 use super::checks::{Check, Finding};
 use super::facts::Facts;
@@ -303,6 +304,20 @@ impl Probe<'_> {
         closed
     }
 
+    /// What the internet could do to a new machine, and whether that is only a warning.
+    fn exposure(&self, peer: &Peer<'_>) -> Option<(bool, String)> {
+        let (_, facts) = peer.new?;
+        let address = peer.host.address.or(facts.default_route_source)?;
+        if self.network.refuses_public_addresses && is_public(address) {
+            // Refusing one more machine would protect nothing, and keep the cluster from being repaired.
+            let mut running = self.peers.iter().filter(|other| other.new.is_none());
+            let runs_in_public = running.any(|other| other.host.address.is_some_and(is_public));
+            return Some((runs_in_public, public_refusal(address)));
+        }
+        let warning = Rules::of(self.network, peer.host).exposure(facts, address)?;
+        Some((true, warning))
+    }
+
     /// `found` has what each peer has printed.
     fn judge(&self, found: &[Reachability]) -> Vec<Finding> {
         let (mut findings, mut closed) = (Vec::new(), self.closed(found));
@@ -344,13 +359,9 @@ impl Probe<'_> {
                 ),
                 (_, None) => {}
             }
-            let exposed = peer.new.and_then(|(_, own)| {
-                let address = peer.host.address.or(own.default_route_source)?;
-                Rules::of(self.network, peer.host).exposure(own, address)
-            });
-            exposed
-                .into_iter()
-                .for_each(|text| note(Check::Firewall, true, text));
+            if let Some((is_warning, text)) = self.exposure(peer) {
+                note(Check::Firewall, is_warning, text);
+            }
             // The user's commands may open the way, or bring what is missing.
             let may_change = peer.new.is_some_and(|(needs, _)| needs.has_commands);
             for (failures, check, fix) in [

@@ -3,12 +3,14 @@
 use std::rc::Rc;
 
 use seedbed_core::builtin;
-use seedbed_core::crd::BuiltinName;
+use seedbed_core::crd::{BuiltinName, ControlPlane};
 use seedbed_core::workload::addon::{self, AddonObject, images};
+use seedbed_core::workload::firewall;
 
 use super::inventory::Inventory;
 use super::manifest::Manifest;
 use crate::deliver::Network;
+use crate::deliver::firewall::PodNetwork;
 
 /// `agent_port` is given if the operator runs on the servers.
 pub(crate) fn of(manifest: &Manifest, agent_port: Option<u16>) -> Rc<Network> {
@@ -38,6 +40,11 @@ pub(crate) fn of(manifest: &Manifest, agent_port: Option<u16>) -> Rc<Network> {
             .map(|one| (one.name.clone(), port(one.bind_port)))
             .collect();
         network.uses_vxlan = builtin::has(spec, BuiltinName::Flannel);
+        if firewall::is_wanted(spec) {
+            network.pod_network = PodNetwork::Filtered;
+        }
+        network.refuses_public_addresses =
+            firewall::refuses_public_addresses(spec) && !runs_in_public(object);
         network.enforces_policies = builtin::has(spec, BuiltinName::NetworkPolicies);
         network.has_etcd = spec.has_stacked_etcd();
         network.ranges = [ranges.pod_cidrs, ranges.service_cidrs]
@@ -56,4 +63,13 @@ pub(crate) fn of(manifest: &Manifest, agent_port: Option<u16>) -> Rc<Network> {
         network.uses_vxlan |= memchr::memmem::find(&content, br#""Type": "vxlan""#).is_some();
     }
     Rc::new(network)
+}
+
+/// Whether Flannel runs between public addresses already. A finding says so, and the cluster still gets its spares.
+fn runs_in_public(object: &ControlPlane) -> bool {
+    let mut rows = object.status.iter().flat_map(|status| &status.addons);
+    let flannel = builtin::all(&object.spec).find(|(_, addon)| addon.name == BuiltinName::Flannel);
+    let is_applied = flannel
+        .is_some_and(|(entry, _)| rows.any(|row| row.name == entry.name && row.hash.is_some()));
+    is_applied && firewall::first_public_address(&object.spec, []).is_some()
 }

@@ -138,10 +138,7 @@ pub fn render(spec: &ControlPlaneSpec, builtin: &Builtin) -> Result<Rendered, St
             "has builtin.name {name}, as another addon does; remove one of them"
         ));
     }
-    let mirror = (spec.image_repository.as_deref()).filter(|it| *it != DEFAULT_REPOSITORY);
-    let repository = builtin.image_repository.as_deref().or(mirror);
-    let repository = repository.unwrap_or(known.repository);
-    let image = format!("{repository}/{}:{version}", known.image);
+    let image = image(spec, builtin);
     let (text, settings) = match name {
         BuiltinName::Flannel => {
             let ranges = pod_ranges(spec)?;
@@ -159,6 +156,15 @@ pub fn render(spec: &ControlPlaneSpec, builtin: &Builtin) -> Result<Rendered, St
         text: text.replace("<IMAGE>", &json!(image).to_string()),
         inputs: format!("{image} {settings}"),
     })
+}
+
+/// The image of one of the addons of `spec`.
+pub fn image(spec: &ControlPlaneSpec, builtin: &Builtin) -> String {
+    let known = known(builtin.name);
+    let mirror = (spec.image_repository.as_deref()).filter(|it| *it != DEFAULT_REPOSITORY);
+    let repository = builtin.image_repository.as_deref().or(mirror);
+    let repository = repository.unwrap_or(known.repository);
+    format!("{repository}/{}:{}", known.image, builtin.version)
 }
 
 fn pod_ranges(spec: &ControlPlaneSpec) -> Result<Vec<IpNet>, &'static str> {

@@ -84,6 +84,8 @@ pub struct ControlPlane {
     pub image_repository: String,
     /// Format of the machine config.
     pub user_data_format: MachineConfigFormat,
+    /// The machines boot from user data, and their pods may not ask a metadata service for it.
+    pub blocks_metadata: bool,
     /// The user's files, written beside the rendered ones.
     pub files: Vec<UserFile>,
     /// Shell commands that run before the kubelet starts, in order.

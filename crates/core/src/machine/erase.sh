@@ -70,4 +70,8 @@ rm -rf /var/lib/cni/networks
 # They have addresses out of the old Node's range.
 for link in cni0 flannel.1 flannel-v6.1; do ip link delete $link 2>/dev/null || true; done
 nft delete table inet kube-network-policies 2>/dev/null || true
+# These have kept pods from the metadata service.
+for family in 4 6; do
+    for pref in 2 1 3; do while ip -$family rule del protocol kernel pref $pref 2>/dev/null; do :; done; done
+done
 systemctl daemon-reload

@@ -32,6 +32,8 @@ pub mod leave;
 #[doc(hidden)]
 pub mod member;
 #[doc(hidden)]
+pub mod metadata;
+#[doc(hidden)]
 pub mod node;
 #[doc(hidden)]
 pub mod notes;

@@ -9,7 +9,7 @@
 use super::{Contents, boot_drop_in, guard};
 use crate::machine::notes::FIRST_BOOT_SUMS;
 use crate::machine::{
-    AGENT_MANIFEST, AGENT_STATE_FOLDER, BOOTSTRAP_KUBECONFIG, Folder, NodeFile, SERVICES,
+    AGENT_MANIFEST, AGENT_STATE_FOLDER, BOOTSTRAP_KUBECONFIG, Folder, NodeFile, SERVICES, metadata,
 };
 
 /// Written only after every step has succeeded (Cluster API's bootstrap contract).
@@ -111,7 +111,10 @@ fn has_agent(contents: &Contents) -> bool {
 
 /// Steps that make a machine better, and that are left out where the size budget has no room for them.
 pub(super) fn optional(contents: &Contents) -> Vec<Command> {
-    let drop_in = contents.boot_drop_in.as_deref().map(write_drop_in);
+    let drop_in = contents
+        .boot_drop_in
+        .as_deref()
+        .map(|text| write_drop_in(text, boot_drop_in::PATH));
     // The agent starts after the commands, and could not tell what they have edited.
     let sums = (has_agent(contents) && !contents.machine.pre_commands.is_empty()).then(|| {
         Command::Line(format!(
@@ -121,12 +124,19 @@ pub(super) fn optional(contents: &Contents) -> Vec<Command> {
     let mut services = contents.machine.services.iter();
     let loads_modules = services.any(|service| service == "systemd-modules-load");
     let modules = loads_modules.then(|| line(LOAD_CONNTRACK));
-    drop_in.into_iter().chain(modules).chain(sums).collect()
+    let drop_ins = drop_in.into_iter().chain(block_metadata(contents));
+    drop_ins.chain(modules).chain(sums).collect()
 }
 
-fn write_drop_in(text: &str) -> Command {
+/// The last of the [`optional`] steps to be left out.
+pub(super) fn block_metadata(contents: &Contents) -> Option<Command> {
+    let step = || write_drop_in(&metadata::drop_in(&metadata::ADDRESSES), metadata::DROP_IN);
+    contents.blocks_metadata.then(step)
+}
+
+fn write_drop_in(text: &str, path: &str) -> Command {
     let write = "umask 077 && printf %s \"$1\" > \"$2\"";
-    program(["/bin/sh", "-c", write, "sh", text, boot_drop_in::PATH])
+    program(["/bin/sh", "-c", write, "sh", text, path])
 }
 
 /// Where Ignition puts a file that belongs below a mount point of the booted system. The mount would hide it there, so the

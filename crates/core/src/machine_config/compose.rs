@@ -51,6 +51,7 @@ pub fn machine_contents(
     };
     Ok(Contents {
         boot_drop_in: drop_in,
+        blocks_metadata: control_plane.blocks_metadata,
         ..Contents::new(files, additions)?
     })
 }
@@ -102,6 +103,25 @@ mod tests {
     use super::*;
     use crate::pki::fixture;
     use crate::pki::issue::issue_control_plane;
+
+    #[test]
+    fn the_first_boot_blocks_the_metadata_service_and_no_running_machine_is_outdated_by_that() {
+        let mut control_plane = fixture::control_plane(1);
+        let (cluster, leaves) = issue_control_plane(&control_plane, Timestamp::UNIX_EPOCH).unwrap();
+        let leaves = leaves.into_values().next().unwrap();
+        let revisions = [true, false].map(|blocks| {
+            control_plane.blocks_metadata = blocks;
+            let machine = &control_plane.machines[0];
+            let founding = InitialCluster::alone(machine);
+            let contents =
+                machine_contents(&control_plane, machine, &founding, &cluster, &leaves).unwrap();
+            let steps = boot::boot(&contents, &[], None, boot::optional(&contents));
+            let text = cloud_config::document(&[], None, &steps);
+            assert_eq!(text.contains(crate::machine::metadata::DROP_IN), blocks);
+            contents.machine.revision
+        });
+        assert_eq!(revisions[0], revisions[1]);
+    }
 
     /// cloud-init may cut the name that a cloud gives at its first dot, or add a domain. The API server refuses the Node of a
     /// kubelet that takes such a name.

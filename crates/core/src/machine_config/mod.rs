@@ -104,6 +104,8 @@ pub struct Contents {
     version: Option<KubeVersion>,
     /// Content of [`boot_drop_in::PATH`].
     boot_drop_in: Option<String>,
+    /// The first boot keeps pods from the metadata service. That is no part of the revision, because agents do it without a restart.
+    blocks_metadata: bool,
     /// The script of `machineConfig.installation`. It is no part of the revision, because it never replaces a program.
     installation: Option<String>,
     certificates_dir: String,
@@ -200,6 +202,7 @@ impl Contents {
             joins: additions.joins,
             version: additions.version,
             boot_drop_in: None,
+            blocks_metadata: false,
             installation,
             certificates_dir: additions.certificates_dir.to_owned(),
         })
@@ -213,7 +216,10 @@ impl Contents {
                 let mut smaller = self.clone();
                 smaller.machine.files = guard::without_veto(&self.machine.files);
                 let assembled = smaller.assemble_with(boot::optional(self), size_budget_bytes);
-                assembled.or_else(|_| smaller.assemble_with(Vec::new(), size_budget_bytes))
+                let only_metadata = || Vec::from_iter(boot::block_metadata(self));
+                assembled
+                    .or_else(|_| smaller.assemble_with(only_metadata(), size_budget_bytes))
+                    .or_else(|_| smaller.assemble_with(Vec::new(), size_budget_bytes))
             })
     }
 

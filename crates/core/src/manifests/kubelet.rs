@@ -191,6 +191,19 @@ pub fn signs_itself(control_plane: &ControlPlane, machine: &Machine) -> bool {
     config["serverTLSBootstrap"] != true && own.is_empty() && !has_flag
 }
 
+/// Whether the kubelet of this control-plane machine serves the certificate that Seedbed issues, after all patches and arguments.
+pub(crate) fn serves_issued_certificate(control_plane: &ControlPlane, machine: &Machine) -> bool {
+    let issued = format!(
+        "{}/{SERVING_CERTIFICATE}.crt",
+        control_plane.certificates_dir
+    );
+    let shared = &control_plane.kubelet.extra_args;
+    let mut args = machine.kubelet_extra_args.iter().chain(shared);
+    !args.any(|arg| arg.name == "tls-cert-file")
+        && machine_configuration(control_plane, machine.into())
+            .is_ok_and(|config| config["tlsCertFile"] == issued)
+}
+
 /// Whether the kubelet insists on kernel settings that it otherwise makes itself, by its `setting` and its arguments. After a
 /// change it runs on with those of its predecessor, and fails only at the next boot.
 pub(super) fn protects_kernel(setting: &Value, shared: &[Arg], host: Host<'_>) -> bool {

@@ -67,7 +67,9 @@ pub use kubeconfig::{
 pub use kubelet::kubelet_configuration;
 #[doc(hidden)]
 pub use kubelet::signs_itself;
-pub(crate) use kubelet::{LOCAL_CRI_SOCKET, dns_address, unpatched_faults};
+pub(crate) use kubelet::{
+    LOCAL_CRI_SOCKET, dns_address, serves_issued_certificate, unpatched_faults,
+};
 pub(crate) use mounted::{can_write, has_patched_container, member_sees, missing_file, sees};
 pub(crate) use node_masks::node_mask_faults;
 #[doc(hidden)]

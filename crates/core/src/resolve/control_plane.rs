@@ -133,6 +133,7 @@ fn resolve_for(
         let script = fields::installation(&mut checker, config, source, control_plane.version);
         control_plane.files.extend(script);
         profile::complete(control_plane);
+        profile::verify_kubelets(control_plane);
         profile::check(&mut checker, control_plane);
         keys::complete(&mut checker, &object.spec, control_plane);
         arguments::check(&mut checker, control_plane);
@@ -205,8 +206,7 @@ fn control_plane(
     let (kubelet, source) = fields::node_kubelet(checker, spec.kubelet.as_ref(), spec.has_agent());
     let kube_proxy = components::kube_proxy(checker, spec.kube_proxy.as_ref(), &patches);
     let core_dns = components::core_dns(checker, spec.core_dns.as_ref(), &patches);
-    let given = spec.machine_config.as_ref();
-    let config = fields::machine_config(checker, "spec.machineConfig", given, &inputs.contents);
+    let config = machine_config(checker, spec, inputs);
     let agent = fields::agent(checker, spec.agent.as_ref(), &inventory);
     let listed = spec.machines.len();
     let (machines, spares) = fields::split(checker, "replicas", spec.replicas, listed, inventory)?;
@@ -243,12 +243,28 @@ fn control_plane(
         feature_gates,
         image_repository,
         user_data_format: config.format,
+        blocks_metadata: blocks_metadata(spec, config.format),
         files: config.files,
         pre_commands: config.pre_commands,
         post_commands: config.post_commands,
         os_preparation: config.os_preparation,
         size_budget_bytes: config.size_budget_bytes,
     })
+}
+
+fn machine_config(
+    checker: &mut Checker,
+    spec: &crd::ControlPlaneSpec,
+    inputs: &Inputs,
+) -> fields::MachineConfigFields {
+    let given = spec.machine_config.as_ref();
+    fields::machine_config(checker, "spec.machineConfig", given, &inputs.contents)
+}
+
+/// A script comes over SSH, so no metadata service has it.
+fn blocks_metadata(spec: &crd::ControlPlaneSpec, format: crd::MachineConfigFormat) -> bool {
+    let is_allowed = spec.firewall.unwrap_or_default().allow_metadata_service == Some(true);
+    format != crd::MachineConfigFormat::Script && !is_allowed
 }
 
 fn image_repository(checker: &mut Checker, given: Option<&str>) -> String {

@@ -14,6 +14,8 @@ pub mod desired;
 #[doc(hidden)]
 pub mod difference;
 pub mod drain_rules;
+#[doc(hidden)]
+pub mod firewall;
 mod kube_proxy;
 mod kubeadm_config;
 mod label_policy;

@@ -2,7 +2,10 @@
 //!
 //! A DaemonSet has one pod on each Node. That pod calls a few others, the API's Service and the cluster's DNS, and is Ready while
 //! all answer. It has no token: an annotation names its peers, and the last line of its log says what fails. Because it never
-//! restarts, a short-lived pod proves from time to time that the Node can still start one.
+//! restarts, a short-lived pod proves from time to time that the Node can still start one. That pod also calls a port of the probe
+//! which the check's NetworkPolicy closes. `canary` has the new Services with which probes try kube-proxy and CoreDNS.
+
+pub mod canary;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -10,13 +13,14 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::crd::{NodeFault, PodCheckLeg};
+use crate::crd::{ControlPlaneSpec, NodeFault, PodCheckLeg};
+use crate::domain::sha256_hex;
 use crate::objects::names::{NODE_LABEL_POOL, ROLE_CONTROL_PLANE};
 
 pub const NAMESPACE: &str = "kube-system";
 /// Of the DaemonSet and of its NetworkPolicy.
 pub const NAME: &str = "seedbed-pod-check";
-/// On all objects of the check. Its value is [`PROBE`] or [`START`].
+/// On all objects of the check. Its value is [`PROBE`], [`START`] or [`canary::ROLE`].
 pub const LABEL: &str = "seedbed.dev/pod-check";
 pub const PROBE: &str = "probe";
 pub const START: &str = "start";
@@ -24,11 +28,18 @@ pub const START: &str = "start";
 pub const ANNOTATION_PEERS: &str = "seedbed.dev/peers";
 /// On a probe: when its Node last started a short-lived pod.
 pub const ANNOTATION_STARTED: &str = "seedbed.dev/last-start";
+/// On a probe: what the last short-lived pod has found at [`CLOSED_PORT`], a space, and the [`addons_hash`] of that time.
+pub const ANNOTATION_POLICY: &str = "seedbed.dev/closed-port";
+/// The termination messages of a short-lived pod.
+pub const PORT_OPEN: &str = "open";
+pub const PORT_CLOSED: &str = "closed";
 /// Where a probe finds [`ANNOTATION_PEERS`].
 pub const PEERS_FILE: &str = "/peers/addresses";
 /// A probe echoes at both ports, and closes the second one while something fails.
 pub const ECHO_PORT: u16 = 10272;
 pub const READY_PORT: u16 = 10273;
+/// A probe echoes here, too, but its NetworkPolicy admits nobody.
+pub const CLOSED_PORT: u16 = 10274;
 /// How many others a probe calls, and is called by, however large the cluster is.
 pub const PEERS: usize = 3;
 
@@ -41,6 +52,9 @@ pub struct Failures {
     pub peers: BTreeSet<IpAddr>,
     pub service: bool,
     pub name: bool,
+    /// The same for the [`canary`], but for most of a minute.
+    pub new_service: bool,
+    pub new_name: bool,
 }
 
 impl Failures {
@@ -54,6 +68,14 @@ impl Failures {
 /// Whether an image is in no registry, so that only machines which Seedbed has set up have it.
 pub fn is_local(image: &str) -> bool {
     image.starts_with("seedbed.invalid/")
+}
+
+/// Another addon may enforce NetworkPolicies, so what was found with other addons says nothing.
+pub fn addons_hash(spec: &ControlPlaneSpec) -> String {
+    let addons = json!(Vec::from_iter(spec.enabled_addons()));
+    let mut hash = sha256_hex(addons.to_string());
+    hash.truncate(8);
+    hash
 }
 
 /// The NetworkPolicy and the DaemonSet. `name` is what probes resolve; `None`: the cluster may have no DNS.
@@ -75,9 +97,14 @@ pub fn objects(image: &str, name: Option<&str>) -> [Value; 2] {
     let mut pod = pod_spec(image, &arguments);
     let (folder, file) = PEERS_FILE.rsplit_once('/').unwrap_or_default();
     let field = json!({"fieldPath": format!("metadata.annotations['{ANNOTATION_PEERS}']")});
-    pod["volumes"] =
-        json!([{"name": "peers", "downwardAPI": {"items": [{"path": file, "fieldRef": field}]}}]);
-    pod["containers"][0]["volumeMounts"] = json!([{"name": "peers", "mountPath": folder}]);
+    pod["volumes"] = json!([
+        {"name": "peers", "downwardAPI": {"items": [{"path": file, "fieldRef": field}]}},
+        {"name": "canary", "configMap": {"name": NAME, "optional": true}},
+    ]);
+    pod["containers"][0]["volumeMounts"] = json!([
+        {"name": "peers", "mountPath": folder},
+        {"name": "canary", "mountPath": canary::FOLDER},
+    ]);
     pod["containers"][0]["readinessProbe"] =
         json!({"tcpSocket": {"port": READY_PORT}, "periodSeconds": 3, "failureThreshold": 1});
     pod["dnsConfig"] =
@@ -102,9 +129,13 @@ pub fn objects(image: &str, name: Option<&str>) -> [Value; 2] {
     [policy, set]
 }
 
-/// A pod that ends at once. It belongs to the `probe` on its Node, so `kubectl drain` does not stop at it.
-pub fn start_pod(image: &str, node: &str, probe: &str, probe_uid: &str) -> Value {
-    let mut spec = pod_spec(image, &["--version".to_owned()]);
+/// A pod that tries the [`CLOSED_PORT`] at the `address` of the `probe` on its Node, and ends. It belongs to that probe, so
+/// `kubectl drain` does not stop at it.
+pub fn start_pod(image: &str, node: &str, probe: &str, probe_uid: &str, address: IpAddr) -> Value {
+    let mut spec = pod_spec(
+        image,
+        &["pod-check".to_owned(), format!("--knock={address}")],
+    );
     spec["nodeName"] = node.into();
     spec["restartPolicy"] = "OnFailure".into();
     let owner = json!({"apiVersion": "v1", "kind": "Pod", "name": probe, "uid": probe_uid, "controller": true});
@@ -113,6 +144,12 @@ pub fn start_pod(image: &str, node: &str, probe: &str, probe_uid: &str) -> Value
         "metadata": {"name": format!("{probe}-start"), "namespace": NAMESPACE, "labels": {LABEL: START}, "ownerReferences": [owner]},
         "spec": spec,
     })
+}
+
+/// A pod for a dry run, which never starts.
+pub fn trial_pod() -> Value {
+    let spec = pod_spec("registry.k8s.io/pause:3.10", &[]);
+    json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"generateName": "seedbed-dry-run-"}, "spec": spec})
 }
 
 /// It has no priority class, so it never displaces a pod, and it passes Pod Security's `restricted`.
@@ -162,11 +199,17 @@ pub fn blame(
     if !faults.is_empty() {
         return faults;
     }
-    for leg in [PodCheckLeg::Service, PodCheckLeg::Name] {
+    for leg in [
+        PodCheckLeg::Service,
+        PodCheckLeg::Name,
+        PodCheckLeg::NewService,
+    ] {
         // The cluster's DNS is behind a Service, too.
         let has_failed = |failures: &Failures| match leg {
             PodCheckLeg::Service => failures.service,
-            _ => failures.name && !failures.service,
+            PodCheckLeg::NewService => failures.new_service && !failures.service,
+            // A Node that follows no changes may still send to pods of CoreDNS that are gone.
+            _ => failures.name && !failures.service && !failures.new_service,
         };
         let failing = Vec::from_iter(suspects.iter().filter(|one| has_failed(&one.failures)));
         if are_all && failing.len() == suspects.len() && failing.len() > 1 {
@@ -177,6 +220,10 @@ pub fn blame(
                 ..fault(Some(&one.node), leg)
             }));
         }
+    }
+    // All Nodes share CoreDNS, and only hear of a new name at different times.
+    if faults.is_empty() && suspects.iter().any(|one| one.failures.new_name) {
+        faults.push(fault(None, PodCheckLeg::NewName));
     }
     faults
 }

@@ -20,7 +20,7 @@ impl Refusal {
         Some(match message.split_once("failed calling webhook \"") {
             Some((_, rest)) => Self::Webhook(FailingWebhook {
                 name: untrusted(rest.split('"').next()?, 253),
-                configuration: None,
+                ..FailingWebhook::default()
             }),
             None if message.contains("denied the request")
                 || message.contains("denied request") =>

@@ -1,12 +1,12 @@
 //! Optional addons that do not work, and NetworkPolicies that have no effect. None of these makes a machine or a rollout fail.
 
-use seedbed_core::builtin;
+use seedbed_core::builtin::{self, POLICY_MODULE};
 use seedbed_core::conditions::{ADDONS_APPLIED, Reason};
 use seedbed_core::crd::BuiltinName;
 
 use super::facts::Facts;
 use super::finding::{Cause, Finding};
-use crate::find;
+use crate::{find, joined};
 
 pub(super) fn all(facts: &Facts<'_>) -> impl Iterator<Item = Finding> {
     [unapplied(facts), unenforced(facts)].into_iter().flatten()
@@ -55,17 +55,44 @@ fn unapplied(facts: &Facts<'_>) -> Option<Finding> {
 }
 
 fn unenforced(facts: &Facts<'_>) -> Option<Finding> {
+    let status = facts.view.status()?;
+    let spec = &facts.view.control_plane.spec;
     let name = BuiltinName::NetworkPolicies;
-    facts.view.status()?.unenforced_network_policies?.then(|| {
-        let spec = &facts.view.control_plane.spec;
-        let is_disabled = spec.addons.iter().flatten().any(|it| it.name == builtin::entry_name(name) && it.disabled == Some(true));
-        let advice = match builtin::has(spec, name) {
-            false if is_disabled => format!("check that they allow what your pods need. Then remove the entry that disables {} from spec.addons, and apply that", builtin::entry_name(name)),
-            true => format!("DaemonSet {name} is missing. Seedbed restores it within a minute, unless its addon has policy Once. Then give the addon another name, and apply that"),
-            false => format!("check that they allow what your pods need. Then add {} to spec.addons, and apply that", builtin::entry(name)),
-        };
-        Finding::new(Cause::PoliciesNotEnforced, "nothing enforces the cluster's NetworkPolicies")
-            .because(["Flannel ignores them"])
-            .advise(advice, facts.shell.up())
+    let nodes = joined(status.unenforcing_nodes.iter().map(String::as_str))?;
+    // The addon is starting, or has a finding of its own.
+    let mut components = status.components.iter();
+    if components.any(|one| one.name == name.as_str() && one.ready < one.desired) {
+        return None;
+    }
+    let entry = builtin::entry_name(name);
+    let mut addons = spec.addons.iter().flatten();
+    let is_disabled = addons.any(|addon| addon.name == entry && addon.disabled == Some(true));
+    let check = "check that they allow what your pods need";
+    let finding = Finding::new(
+        Cause::PoliciesNotEnforced,
+        format!("NetworkPolicies are not enforced on {nodes}"),
+    )
+    .because(["a pod of the pod check has reached a port that its policy closes"]);
+    Some(if builtin::has(spec, name) {
+        let advice = format!(
+            "check that the kernel there has {POLICY_MODULE}, and that DaemonSet {name} has a pod there"
+        );
+        finding.advise(advice, None)
+    } else if !builtin::has(spec, BuiltinName::Flannel) {
+        finding.advise(
+            format!("{check}. Then have your network plugin enforce them"),
+            None,
+        )
+    } else if is_disabled {
+        let advice = format!(
+            "{check}. Then remove the entry that disables {entry} from spec.addons, and apply that"
+        );
+        finding.advise(advice, facts.shell.up())
+    } else {
+        let advice = format!(
+            "{check}. Then add {} to spec.addons, and apply that",
+            builtin::entry(name)
+        );
+        finding.advise(advice, facts.shell.up())
     })
 }

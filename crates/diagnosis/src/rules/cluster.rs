@@ -12,6 +12,7 @@ use serde_json::json;
 use super::facts::Facts;
 use super::finding::{Cause, Finding};
 use super::machine::{Machine, State};
+use super::object::unless_serving;
 use super::shell::Shell;
 use crate::probes::{Operator, Port, Probes, Refusal};
 use crate::view::{has_address, stand_ins};
@@ -148,12 +149,20 @@ fn of_refusal<'a>(
         Refusal::Webhook(FailingWebhook {
             name,
             configuration,
+            pods_in,
         }) => {
             let patch =
                 json!({"webhooks": [{"name": name, "failurePolicy": "Ignore"}]}).to_string();
+            let (cause, blocked) = match pods_in {
+                Some(namespace) => (
+                    Cause::PodsBlocked,
+                    format!("new pods in namespace {namespace}"),
+                ),
+                None => (Cause::WebhookDown, "writes".to_owned()),
+            };
             Finding::new(
-                Cause::WebhookDown,
-                format!("the webhook {name} does not answer, and blocks writes"),
+                cause,
+                format!("the webhook {name} does not answer, and blocks {blocked}"),
             )
             .advise(
                 "repair its backend, or let requests pass unchecked while it is down",
@@ -277,10 +286,13 @@ pub(super) fn of_phase(facts: &Facts<'_>) -> Option<Finding> {
         .filter_map(|row| Some(format!("{}: {}", row.name, row.message.as_ref()?)));
     let lacks_addon = true_reason(view.conditions(), RECONCILING) == Some(Reason::AddonFailed);
     Some(match facts.phase {
-        Phase::EtcdStalled => Finding::new(Cause::Stalled, "its EtcdCluster is stalled")
-            .because(view.etcd.as_ref().err())
-            .because(message(view.etcd_conditions(), STALLED))
-            .advise("look at the members", shell.seedbed("explain")),
+        Phase::EtcdStalled => {
+            let stall = Finding::new(Cause::Stalled, "its EtcdCluster is stalled")
+                .because(view.etcd.as_ref().err())
+                .because(message(view.etcd_conditions(), STALLED))
+                .advise("look at the members", shell.seedbed("explain"));
+            unless_serving(stall, view.etcd_conditions())
+        }
         Phase::AwaitingEtcd => Finding::new(Cause::Degraded, "its EtcdCluster does not serve yet")
             .because(facts.message(RECONCILING))
             .advise(

@@ -67,6 +67,9 @@ causes! {
     PodsCutOff,
     ServicesUnreachable,
     NamesUnresolved,
+    ServicesStale,
+    NamesStale,
+    PodsBlocked,
     // The control plane waits for a person.
     Paused,
     Moved,
@@ -89,6 +92,9 @@ causes! {
     ComponentUnready,
     AddonUnready,
     PoliciesNotEnforced,
+    FirewallFailed,
+    PodNetworkPublic,
+    KubeletUntrusted,
     DnsCrowded,
     OperatorAlone,
     EndpointHostGone,
@@ -122,7 +128,7 @@ impl Cause {
 
     /// Whether the pod check has found it.
     pub fn is_of_pods(self) -> bool {
-        (Self::PodsCannotStart..=Self::NamesUnresolved).contains(&self)
+        (Self::PodsCannotStart..=Self::NamesStale).contains(&self)
     }
 
     /// Whether it is wrong even on a machine that is still starting. A command that waits reports only these at first.

@@ -2,8 +2,8 @@
 //!
 //! `machine` gives each machine a state, and `faults` explains the broken ones. `cluster` has what stops everything, `object` what
 //! any kind may wait for, `changes` what is planned, `leaving` what is out of service, `delivery` what the seed's delivery
-//! reports, `pods` what the pod check has found, `addons` what is optional, and `upkeep` the rest. `outage` takes over when no
-//! object can be read. `ready` says when `seedbed up` may end, and `shell` writes the commands.
+//! reports, `pods` what the pod check has found, `addons` what is optional, `protection` what is open, and `upkeep` the rest.
+//! `outage` takes over when no object can be read. `ready` says when `seedbed up` may end, and `shell` writes the commands.
 
 mod addons;
 mod changes;
@@ -17,6 +17,7 @@ mod machine;
 mod object;
 mod outage;
 mod pods;
+mod protection;
 mod ready;
 mod shell;
 #[cfg(test)]
@@ -234,6 +235,7 @@ fn findings(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Vec<Finding> {
         found.extend(upkeep::all(facts));
         found.extend(upkeep::of_kubeconfigs(facts));
         found.extend(addons::all(facts));
+        found.extend(protection::all(facts));
         if !has_failing_pods {
             found.extend(of_components(facts, machines, has_failing_addon));
         }
@@ -247,11 +249,16 @@ fn findings(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Vec<Finding> {
     found
 }
 
-/// What the phase and the machines that leave have to say. A stall is left out if a machine or a drain explains it.
+/// What the phase and the machines that leave have to say. A stall is left out if a machine, a drain or a missing leader explains it.
 fn of_phase_and_leaving(facts: &Facts<'_>, is_held_by_machine: bool) -> Vec<Finding> {
     let view = facts.view;
     let leaving = Owner::of_control_plane(&view.control_plane).finding(&facts.shell, view.now);
-    let is_explained = is_held_by_machine || explains_stall(leaving.as_ref(), view.conditions());
+    let lacks_leader = view
+        .waiting()
+        .is_some_and(|waiting| waiting.blocked == Some(true))
+        && true_reason(view.conditions(), STALLED) == Some(Reason::RolloutHeld);
+    let is_explained =
+        is_held_by_machine || lacks_leader || explains_stall(leaving.as_ref(), view.conditions());
     let of_phase = cluster::of_phase(facts).filter(|_| !is_explained);
     of_phase.into_iter().chain(leaving).collect()
 }

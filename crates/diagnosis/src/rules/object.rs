@@ -2,13 +2,15 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Resource, ResourceExt};
-use seedbed_core::conditions::{PAUSED, READY, RECONCILING, Reason, STALLED, true_reason};
+use seedbed_core::conditions::{
+    AVAILABLE, PAUSED, READY, RECONCILING, Reason, STALLED, TOKENS_VALID, is_true, true_reason,
+};
 use seedbed_core::objects::hold::Hold;
 use seedbed_core::objects::reclaim;
 
 use super::finding::{Cause, Finding};
 use super::shell::Shell;
-use crate::{Phase, message};
+use crate::{Phase, Tone, message};
 
 const RESUME: &str = r#"{"spec":{"paused":false}}"#;
 
@@ -55,7 +57,7 @@ impl<K: Resource<DynamicType = ()>> Object<'_, K> {
                 )
                 .advise("resume it", self.shell.kubectl_in_namespace(&resume))
             }
-            Phase::Stalled => self.stall(),
+            Phase::Stalled => unless_serving(self.stall(), self.conditions),
             _ => return None,
         })
     }
@@ -135,6 +137,29 @@ impl<K: Resource<DynamicType = ()>> Object<'_, K> {
             .because(why)
             .advise("look at the details", details)
     }
+}
+
+/// Makes a `stall` a warning if it only keeps a change from an object that serves, and that is repaired and renewed meanwhile.
+pub(super) fn unless_serving(mut stall: Finding, conditions: &[Condition]) -> Finding {
+    let holds_only_a_change = matches!(
+        true_reason(conditions, STALLED),
+        Some(
+            Reason::RolloutHeld
+                | Reason::RolloutFailed
+                | Reason::EndpointUnreachable
+                | Reason::InvalidSpec
+                | Reason::NotYetSupported
+                | Reason::MissingInput
+        )
+    );
+    // A pool has no `Available`.
+    let serves = is_true(conditions, AVAILABLE) || is_true(conditions, TOKENS_VALID);
+    let has_lost_owner =
+        message(conditions, STALLED).is_some_and(|text| text.contains(reclaim::ADVICE));
+    if holds_only_a_change && serves && !has_lost_owner {
+        stall.severity = Tone::Warning;
+    }
+    stall
 }
 
 /// Why an object is stalled, for people.

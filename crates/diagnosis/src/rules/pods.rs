@@ -22,6 +22,8 @@ pub(super) fn cause(fault: &NodeFault) -> Cause {
         PodCheckLeg::Start => Cause::PodsCannotStart,
         PodCheckLeg::Service => Cause::ServicesUnreachable,
         PodCheckLeg::Name => Cause::NamesUnresolved,
+        PodCheckLeg::NewService => Cause::ServicesStale,
+        PodCheckLeg::NewName => Cause::NamesStale,
         _ => Cause::PodsCutOff,
     }
 }
@@ -37,13 +39,9 @@ pub(super) fn of_other_nodes(facts: &Facts<'_>, machines: &[Machine<'_>]) -> Vec
         .collect()
 }
 
-pub(super) fn finding(
-    shell: &Shell<'_>,
-    fault: &NodeFault,
-    machine: Option<&Machine<'_>>,
-) -> Finding {
-    let (cause, node) = (cause(fault), fault.node.as_deref());
-    let (failure, advice) = match cause {
+/// What the pods fail to do, and the advice.
+fn words(cause: Cause) -> (&'static str, &'static str) {
+    match cause {
         Cause::PodsCannotStart => (
             "do not start",
             "check its container runtime and its network plugin",
@@ -56,11 +54,28 @@ pub(super) fn finding(
             "do not resolve names",
             "check CoreDNS, and the way to it at port 53",
         ),
+        Cause::ServicesStale => (
+            "do not reach new Services",
+            "restart kube-proxy, or what replaces it, and check that it reaches the API",
+        ),
+        Cause::NamesStale => (
+            "do not resolve the names of new Services",
+            "restart CoreDNS, and check that it reaches the API",
+        ),
         _ => (
             "are cut off from other Nodes",
             "check the network plugin, its ports in the firewall, and the MTU",
         ),
-    };
+    }
+}
+
+pub(super) fn finding(
+    shell: &Shell<'_>,
+    fault: &NodeFault,
+    machine: Option<&Machine<'_>>,
+) -> Finding {
+    let (cause, node) = (cause(fault), fault.node.as_deref());
+    let (failure, advice) = words(cause);
     let names = |nodes: &[String]| joined(nodes.iter().map(String::as_str));
     let mut finding = Finding::new(
         cause,
@@ -99,6 +114,10 @@ pub(super) fn finding(
         (_, Some(_)) if cause == Cause::PodsCannotStart && is_over_ssh && shell.up().is_some() => {
             finding.advise(format!("{advice}. To restore missing programs over SSH"), shell.up())
         }
+        (_, None) if cause == Cause::NamesStale => finding.advise(
+            advice,
+            shell.kubectl_in_workload(&["-n", NAMESPACE, "rollout", "restart", "deployment/coredns"]),
+        ),
         (_, Some(node)) => finding.advise(
             format!("{advice}. To see the Node's system pods"),
             shell.kubectl_in_workload(&["-n", NAMESPACE, "get", "pods", "--field-selector", &format!("spec.nodeName={node}")]),

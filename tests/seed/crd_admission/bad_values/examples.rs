@@ -134,6 +134,7 @@ fn control_plane() -> Value {
         ],
         "excludeFromLoadBalancers": false,
         "podCheck": {"disabled": true},
+        "firewall": {"allowAnyVXLANSource": true, "allowPublicAddresses": true, "allowMetadataService": true},
         "fastFailover": {"enabled": true},
         "kubeconfigs": [{"format": "ArgoCD", "groups": ["a"], "secretRef": {"namespace": "a", "name": "a"}}],
         "agent": agent(),

@@ -58,16 +58,22 @@ impl AddonImage {
         Ok(made_by("go/addon.sh", &[release.as_ref(), self.package.as_ref()])?.join("program"))
     }
 
-    /// Writes an archive with the image. As with the official images, only Flannel's has a shell and iptables.
+    /// Writes an archive with the image. As with the official images, only Flannel's has a shell, iproute2, nft and iptables.
     pub fn write(&self, archive: &Path) -> Result<()> {
         let (mut layers, mut own) = (BTreeMap::new(), Layer::default());
         if self.name == FLANNEL.name {
             let base = &super::base()?;
             layers.insert("packet-filter".to_owned(), content::packet_filter(base)?);
-            let tools = userland::layer(base, &["/usr/bin/busybox"], &[])?;
+            let tools = userland::layer(
+                base,
+                &["/usr/bin/busybox", "/usr/bin/ip", "/usr/sbin/bridge"],
+                &[],
+            )?;
             let link =
                 |layer: Layer, applet| layer.symlink(&format!("usr/bin/{applet}"), "busybox");
-            own = ["sh", "cat", "mv", "sleep"].into_iter().fold(tools, link);
+            own = ["sh", "cat", "date", "mv", "sleep"]
+                .into_iter()
+                .fold(tools, link);
         }
         let own = own
             .directory("tmp", 0o1777)

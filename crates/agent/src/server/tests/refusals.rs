@@ -73,6 +73,8 @@ fn unknown() -> Vec<Asked> {
         ("GET", "/v1/changes", " 405 "),
         ("PUT", "/v1/changes", " 405 "),
         ("POST", "/v1/changes/etc/shadow", " 404 "),
+        ("GET", "/v1/metadata", " 405 "),
+        ("POST", "/v1/metadata", " 400 "),
         ("GET", "/metrics", " 404 "),
         ("GET", "/debug/pprof", " 404 "),
     ];

@@ -3,14 +3,19 @@
 use std::net::IpAddr;
 
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::{Pod, PodCondition};
+use k8s_openapi::api::core::v1::{ContainerStateTerminated, Pod, PodCondition};
 use kube::ResourceExt;
-use seedbed_core::workload::pod_check::{ANNOTATION_PEERS, ANNOTATION_STARTED, LABEL, START};
+use seedbed_core::workload::pod_check::{
+    ANNOTATION_PEERS, ANNOTATION_POLICY, ANNOTATION_STARTED, LABEL, PORT_CLOSED, PORT_OPEN, START,
+};
 use serde::Serialize;
 
 use super::STARTING;
 use crate::workload::drain_rules::is_mirror;
 use crate::workload::system_pods::{failure, name};
+
+/// clap's exit code.
+const USAGE_ERROR: i32 = 2;
 
 #[derive(Serialize)]
 pub(super) struct CheckPod {
@@ -25,6 +30,10 @@ pub(super) struct CheckPod {
     pub peers: String,
     /// A probe has proved at its own start that its Node can start pods.
     pub last_start: Timestamp,
+    /// For a short-lived pod, whether it has found the closed port open. For a probe, the last such result.
+    pub is_port_open: Option<bool>,
+    /// Of a probe: the addons with which that was found.
+    pub addons_hash: String,
 }
 
 #[derive(Debug, PartialEq, Serialize)]
@@ -49,7 +58,18 @@ impl CheckPod {
         let (spec, created) = (pod.spec.as_ref()?, pod.creation_timestamp()?.0);
         let is_start = pod.labels().get(LABEL)? == START;
         let annotation = |key| pod.annotations().get(key);
+        let noted = annotation(ANNOTATION_POLICY).and_then(|note| note.split_once(' '));
+        let (noted_port, addons_hash) = noted.unwrap_or_default();
+        let port = end(&pod)
+            .and_then(|end| end.message.as_deref())
+            .filter(|_| is_start);
         Some(Self {
+            is_port_open: match port.unwrap_or(noted_port) {
+                PORT_OPEN => Some(true),
+                PORT_CLOSED => Some(false),
+                _ => None,
+            },
+            addons_hash: addons_hash.to_owned(),
             name: name(&pod.name_any())?,
             uid: pod.uid()?,
             node: name(spec.node_name.as_ref()?)?,
@@ -91,6 +111,8 @@ fn state(pod: &Pod, is_start: bool, created: Timestamp) -> State {
     match (started, addresses) {
         // A kubelet that has no room fails the pod at once.
         _ if matches!(status.phase.as_deref(), Some("Succeeded" | "Failed")) => State::Ended,
+        // An earlier image refuses the arguments, and has proved the start nonetheless.
+        _ if is_start && end(pod).is_some_and(|end| end.exit_code == USAGE_ERROR) => State::Ended,
         // The image of a probe may be missing, or be too old to have the command.
         _ if let Some(failing) = failing.filter(|_| !is_start || lacks_image(pod)) => {
             State::Unfit(format!("its pod {}", failing.message))
@@ -101,6 +123,13 @@ fn state(pod: &Pod, is_start: bool, created: Timestamp) -> State {
         (Some(since), [Some(node), Some(own)]) => State::Running(since.0, [node, own]),
         _ => lacks_sandbox_since(pod).map_or(State::Unknown, State::Waiting),
     }
+}
+
+/// How its container has last ended.
+fn end(pod: &Pod) -> Option<&ContainerStateTerminated> {
+    let container = pod.status.as_ref()?.container_statuses.as_ref()?.first()?;
+    let mut states = container.state.iter().chain(&container.last_state);
+    states.find_map(|state| state.terminated.as_ref())
 }
 
 fn lacks_image(pod: &Pod) -> bool {
@@ -167,6 +196,8 @@ mod tests {
             stuck
         );
         assert_eq!(state_of(START, &[], &waiting("CrashLoopBackOff")), stuck);
+        let ended = |code: i32| state_of(START, &[], &json!({"terminated": {"exitCode": code}}));
+        assert_eq!([ended(USAGE_ERROR), ended(128)], [State::Ended, stuck]);
         for (role, reason) in [
             ("probe", "CrashLoopBackOff"),
             ("probe", "ErrImageNeverPull"),

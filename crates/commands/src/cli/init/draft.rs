@@ -8,15 +8,16 @@ use std::net::{IpAddr, Ipv4Addr};
 use ipnet::IpNet;
 use seedbed_core::builtin::{self, POLICY_MODULE};
 use seedbed_core::crd::{BuiltinName, Preset, preset};
-use seedbed_core::domain::{KubeVersion, show};
+use seedbed_core::domain::{KubeVersion, is_public, show};
 use seedbed_core::objects::names::ANNOTATION_PROTECTED;
+use seedbed_core::workload::firewall::public_refusal;
 use seedbed_core::yaml::to_block_yaml;
 use serde_json::json;
 
 use super::plugin::{self, Plugin};
 use super::routes::{self, File, Mirror, SECRET_KEY};
 use super::server::Server;
-use crate::deliver::firewall::{Rules, is_public};
+use crate::deliver::firewall::{PodNetwork, Rules};
 use crate::deliver::{READ_ONLY_USR, grouped};
 use crate::ops::state::PROXY;
 
@@ -243,7 +244,18 @@ impl<'a> Cluster<'a> {
         ranges: [&str; 2],
         note: &mut impl FnMut(&str, &str),
     ) {
+        let has_flannel = matches!(self.plugin, Plugin::Flannel);
+        let mut addresses = machines.iter().map(|machine| machine.address.addr());
+        if has_flannel && let Some(public) = addresses.find(|address| is_public(*address)) {
+            let text = format!("warning: up will refuse this: {}", public_refusal(public));
+            note(self.name, &text);
+        }
         let rules = |place| Rules {
+            pod_network: if has_flannel {
+                PodNetwork::Filtered
+            } else {
+                PodNetwork::Unfiltered
+            },
             machines: machines.iter().map(|it| it.address.addr()).collect(),
             ranges: ranges.map(str::to_owned).into(),
             api_port: (place < self.control_plane.len()).then_some(6443),

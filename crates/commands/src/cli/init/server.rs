@@ -6,12 +6,12 @@ use std::net::{IpAddr, SocketAddr};
 use ipnet::IpNet;
 use seedbed_core::crd::preset;
 use seedbed_core::crd::rules::{RESERVED_MACHINE_ENDS, RESERVED_MACHINE_NAMES};
+use seedbed_core::domain::is_public;
 use seedbed_core::domain::{NodeName, show};
 use seedbed_core::resolve::fields::CRI_SOCKET;
 use serde_json::{Value, json};
 
 use crate::deliver::facts::Facts;
-use crate::deliver::firewall::is_public;
 
 pub(super) struct Server<'a> {
     pub destination: &'a str,

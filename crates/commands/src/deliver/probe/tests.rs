@@ -138,3 +138,33 @@ fn a_missing_image_is_named_as_the_manifest_names_it() {
         "m-2: [images] the image ghcr.io/flannel-io/flannel:v0.99.0 does not exist; correct";
     assert!(said[0].starts_with(expected), "{said:?}");
 }
+
+#[test]
+fn flannel_gets_no_public_address_unasked_unless_it_runs_on_one_already() {
+    let needs = Needs::default();
+    let facts = Facts::parse(["@address 203.0.113.2/32 static"]);
+    let at = |address: [u8; 4]| Host {
+        address: Some(address.into()),
+        ..host(address[3])
+    };
+    let are_warnings = |running: [u8; 4], new: [u8; 4], is_allowed: bool| {
+        let hosts = [at(running), at(new)];
+        let network = Network {
+            pod_network: crate::deliver::firewall::PodNetwork::Filtered,
+            refuses_public_addresses: !is_allowed,
+            ..Network::default()
+        };
+        let peers = hosts.iter().zip([None, Some((&needs, &facts))]);
+        let probe = Probe {
+            network: &network,
+            peers: peers.map(|(host, new)| Peer { host, new }).collect(),
+        };
+        let findings = probe.judge(&[[""; 0]; 2].map(Reachability::parse));
+        Vec::from_iter(findings.iter().map(|finding| finding.is_warning))
+    };
+    let public = [203, 0, 113, 2];
+    assert_eq!(are_warnings([10, 0, 0, 1], public, false), [false]);
+    assert_eq!(are_warnings([203, 0, 113, 1], public, false), [true]);
+    assert!(are_warnings([10, 0, 0, 1], public, true).is_empty());
+    assert!(are_warnings([10, 0, 0, 1], [10, 0, 0, 2], false).is_empty());
+}

@@ -149,6 +149,7 @@ pub(super) fn empty() -> ControlPlaneSpec {
         rollout: None,
         backup: None,
         pod_check: None,
+        firewall: None,
         fast_failover: None,
         kubeconfigs: None,
         encryption: None,

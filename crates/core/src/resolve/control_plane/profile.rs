@@ -12,7 +12,7 @@ use crate::domain::{Component, ControlPlane, Kubelet, Profile, parse_go_duration
 use crate::manifests::api_server_files::{
     ADMISSION, AUDIT_POLICY, AUTHENTICATION, ENCRYPTION, FOLDER, VOLUME,
 };
-use crate::manifests::{ArgOwner, scheduler_folder};
+use crate::manifests::{ArgOwner, scheduler_folder, serves_issued_certificate};
 use crate::resolve::fields::{self, Checker, lay_over};
 
 /// An argument that a profile sets.
@@ -57,6 +57,10 @@ const SIGNING_DURATION: &str = "2160h";
 
 const AUDIT_FOLDER: &str = "/var/log/kubernetes/audit";
 
+const KUBELET_CA: &str = "kubelet-certificate-authority";
+/// An earlier kubelet serves the certificate that it has read at its start, even once that has expired.
+const RELOADS_SERVING_CERTIFICATE: u32 = 36;
+
 const PLUGINS: &str = "enable-admission-plugins";
 
 /// Of flags with the same name, the first that the user's arguments allow is set.
@@ -88,7 +92,7 @@ const API_SERVER: &[Flag] = &[
         unless: &["encryption-provider-config"],
         ..hardened("encryption-provider-config-automatic-reload", "true")
     },
-    hardened("kubelet-certificate-authority", "{certificates}/ca.crt"),
+    hardened(KUBELET_CA, "{certificates}/ca.crt"),
     hardened("service-account-extend-token-expiration", "false"),
     hardened("service-account-lookup", "true"),
     flag(Profile::Standard, "shutdown-delay-duration", SHUTDOWN_DELAY),
@@ -171,6 +175,28 @@ pub fn complete(control_plane: &mut ControlPlane) {
         control_plane.kubelet = hardened_kubelet();
         lay_over(&mut control_plane.kubelet, given);
     }
+}
+
+/// Has API servers verify kubelets, if these have certificates of the cluster's CA. An empty argument of the user turns that off.
+pub fn verify_kubelets(control_plane: &mut ControlPlane) {
+    let is_decided = control_plane
+        .api_server
+        .component
+        .extra_arg(KUBELET_CA)
+        .is_some();
+    let mut machines = control_plane.machines.iter().chain(&control_plane.spares);
+    if is_decided
+        || control_plane.version.minor < RELOADS_SERVING_CERTIFICATE
+        || !control_plane.issues_kubelet_certificates()
+        || !machines.all(|machine| serves_issued_certificate(control_plane, machine))
+    {
+        return;
+    }
+    let value = format!("{}/ca.crt", control_plane.certificates_dir);
+    control_plane.api_server.component.extra_args.push(Arg {
+        name: KUBELET_CA.to_owned(),
+        value,
+    });
 }
 
 /// Refuses arguments that would silently take away what profile `Hardened` promises. Call it after [`complete`].

@@ -151,8 +151,26 @@ fn the_advised_network_gives_each_server_its_other_address() {
 }
 
 #[test]
+fn flannel_needs_no_rules_but_a_private_network() {
+    let notes = |more| {
+        drafted(&rented(more), |usual, draft| draft(usual))
+            .unwrap()
+            .1
+    };
+    let public = notes("");
+    assert!(public.contains("allowPublicAddresses") && !public.contains("ufw"));
+    assert_eq!(notes("@address 10.0.0.N/24 static"), "");
+}
+
+#[test]
 fn what_the_internet_can_reach_is_named_with_the_rules() {
-    let notes = |more| drafted(&rented(more), |it, draft| draft(it)).unwrap().1;
+    let plugin = &Plugin::None;
+    let notes = |more| {
+        let written = drafted(&rented(more), |usual, draft| {
+            draft(Cluster { plugin, ..usual })
+        });
+        written.unwrap().1
+    };
     let open = notes("@ssh-port 2222");
     for wanted in [
         "not encrypted",
@@ -166,7 +184,7 @@ fn what_the_internet_can_reach_is_named_with_the_rules() {
     assert!(closed.contains("not encrypted") && !closed.contains("ufw"));
     let private = notes("@address 10.0.0.N/24 static\n@prefers-firewalld yes");
     assert!(private.contains("firewall-cmd") && !private.contains("etcd"));
-    assert_eq!(notes("@address 10.0.0.N/24 static\n@filters yes"), "");
+    assert!(!notes("@address 10.0.0.N/24 static\n@filters yes").contains("warning"));
     assert_eq!(notes("@agent yes"), closed);
 }
 

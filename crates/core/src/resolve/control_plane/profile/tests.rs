@@ -231,3 +231,33 @@ fn the_last_word_about_the_end_of_api_servers_counts() {
     assert_eq!(delay("Hardened", &["5s", "1m10s"]), 70);
     assert_eq!(delay("Standard", &["0s"]), 0);
 }
+
+fn kubelet_authority(version: &str, mut spec: Value) -> Option<String> {
+    spec["version"] = version.into();
+    let object = minimal::three_machines(json!({"spec": spec}));
+    let resolved = resolve(&object, &Inputs::default()).unwrap().control_plane;
+    let argument = resolved.api_server.component.extra_arg(KUBELET_CA);
+    argument.map(|argument| argument.value.clone())
+}
+
+#[test]
+fn api_servers_verify_the_kubelets_that_keep_serving_a_valid_certificate_of_ours() {
+    let issued = json!({"config": {"serverTLSBootstrap": true}});
+    let ours = kubelet_authority("v1.36.1", json!({"kubelet": issued}));
+    assert_eq!(ours.as_deref(), Some("/etc/kubernetes/pki/ca.crt"));
+    assert_eq!(
+        kubelet_authority("v1.35.1", json!({"kubelet": issued})),
+        None
+    );
+    let own = json!({"target": "kubeletconfiguration", "patch": "tlsCertFile: /srv/own.crt"});
+    for spec in [
+        json!({}),
+        json!({"kubelet": issued, "profile": "Kubeadm"}),
+        json!({"kubelet": issued, "patches": [own]}),
+    ] {
+        assert_eq!(kubelet_authority("v1.36.1", spec.clone()), None, "{spec}");
+    }
+    let off = json!({"extraArgs": [{"name": KUBELET_CA, "value": ""}]});
+    let declined = kubelet_authority("v1.36.1", json!({"kubelet": issued, "apiServer": off}));
+    assert_eq!(declined.as_deref(), Some(""));
+}
