@@ -10,7 +10,7 @@ metadata:
   namespace: clusters
 spec:
   preset: v0.4
-  version: v1.37.3
+  version: v1.37.4
   endpoint: {host: 198.18.0.10, virtualIP: {}}
   machines:
   - name: cp-1

@@ -8,7 +8,7 @@ metadata:
   name: state
   namespace: clusters
 spec:
-  version: 3.7.1
+  version: 3.7.5
   size: 3
   machines:
   - {name: etcd-1, address: 198.18.0.41, failureDomain: rack-a}
@@ -30,7 +30,7 @@ metadata:
   namespace: clusters
 spec:
   preset: v0.4
-  version: v1.37.3
+  version: v1.37.4
   endpoint: {host: 198.18.0.11, nodeLocal: {}}
   machines:
   - {name: cp-1, address: 198.18.0.11, failureDomain: rack-a}

@@ -27,7 +27,7 @@ metadata:
   namespace: clusters
 spec:
   preset: v0.4
-  version: v1.37.3
+  version: v1.37.4
   replicas: 1
   machines:
   - {name: edge-1, address: 198.18.0.31}

@@ -4,7 +4,7 @@ kind: ControlPlane
 metadata: {name: prod, namespace: clusters}
 spec:
   preset: v0.4
-  version: v1.37.3
+  version: v1.37.4
   endpoint: {host: 10.0.0.10, virtualIP: {}}
   machines:
   - {name: cp-1, address: 10.0.0.11}

@@ -4,7 +4,7 @@ kind: ControlPlane
 metadata: {name: minimal, namespace: clusters}
 spec:
   preset: v0.4
-  version: v1.37.3
+  version: v1.37.4
   replicas: 1
   machines:
   - {name: cp-1, address: 192.168.10.11}

@@ -10,7 +10,7 @@ metadata:
     seedbed.dev/protected: "true"
 spec:
   preset: v0.4
-  version: v1.37.3
+  version: v1.37.4
   # An audit log, encrypted Secrets in etcd, and what else the CIS benchmark asks for. It cannot be turned on
   # later. Back up Secret production-encryption with the CAs.
   profile: Hardened

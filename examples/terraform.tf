@@ -65,7 +65,7 @@ resource "kubernetes_manifest" "control_plane" {
     metadata   = { name = local.name, namespace = local.namespace }
     spec = {
       preset   = "v0.4"
-      version  = "v1.37.3"
+      version  = "v1.37.4"
       endpoint = { host = var.endpoint }
       machines = [for name in local.machines : {
         name    = name

@@ -80,7 +80,7 @@ use super::{
 )]
 #[serde(rename_all = "camelCase")]
 pub struct EtcdClusterSpec {
-    /// etcd version such as `3.7.0`; the image tag follows from it.
+    /// etcd version such as `3.7.5`; the image tag follows from it.
     #[schemars(length(min = 1, max = 32))]
     #[x_kube(validation = rules::etcd_version())]
     pub version: String,

@@ -31,7 +31,7 @@ pub const CA_DIRECTORIES: [&str; 3] = [
     "/usr/share/ca-certificates",
 ];
 
-/// A frozen set of defaults. The oldest comes first.
+/// A set of defaults. The oldest comes first.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize, JsonSchema)]
 #[schemars(transform = super::schema::values)]
 #[non_exhaustive]
@@ -53,7 +53,7 @@ impl Preset {
     }
 }
 
-/// Never change what a released preset supplies: running clusters would get it. Add another preset.
+/// Running clusters get what changes here, so a released preset takes fixes only. Other choices need another preset.
 fn v0_4(spec: &mut Expansion) {
     spec.supply("/replicas", REPLICAS);
     spec.supply("/network/podCIDRs", [POD_CIDR]);
@@ -102,7 +102,7 @@ fn v0_4(spec: &mut Expansion) {
     supply_addon(spec, "network", "flannel", "v0.29.0");
     // Other network plugins enforce policies themselves.
     if has_builtin(spec, "flannel") {
-        supply_addon(spec, "policies", "network-policies", "v1.1.3");
+        supply_addon(spec, "policies", "network-policies", "v1.2.0");
     }
     supply_addon(spec, "metrics", "metrics-server", "v0.9.2");
 }

@@ -38,7 +38,7 @@ pub struct Installation {
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Download {
-    /// The release that agents keep installed, such as `2.3.4`. Default: the program is installed once, and never changed.
+    /// The release that agents keep installed, such as `2.3.9`. Default: the program is installed once, and never changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 32))]
     pub version: Option<String>,

@@ -243,7 +243,7 @@ pub fn image_repository(field: &str) -> Rule {
 pub fn image_tag() -> Rule {
     rule(
         "self.matches('^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}(@sha256:[0-9a-f]{64})?$')",
-        "imageTag must be a tag such as 3.7.0-0: at most 128 letters, digits, '_', '.' and '-', and optionally @sha256: and a digest",
+        "imageTag must be a tag such as 3.7.5-0: at most 128 letters, digits, '_', '.' and '-', and optionally @sha256: and a digest",
     )
 }
 
@@ -277,7 +277,7 @@ pub fn kubernetes_version() -> Rule {
 pub fn etcd_version() -> Rule {
     rule(
         r"self.matches('^3\\.[5-9]\\.(0|[1-9][0-9]{0,2})$')",
-        "version must be an exact etcd release of 3.6 or later such as 3.7.0",
+        "version must be an exact etcd release of 3.6 or later such as 3.7.5",
     )
 }
 

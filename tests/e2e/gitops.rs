@@ -19,7 +19,7 @@ use crate::site::{KUBECONFIG, Site, on_servers};
 type Steps = &'static [Step<fn(&Repository<'_>) -> Result<()>>];
 
 /// The seed is from Helm. This leg has no use for Flux.
-const QUICKSTART: Steps = steps![quickstart::as_written];
+const QUICKSTART: Steps = steps![quickstart::as_written, quickstart::lost_seed];
 /// The seed is from `up`, and no registry has Seedbed's image. Servers 1 to 3 serve, 4 is a spare, 5 and 6 are for workers.
 const COMMITS: Steps = steps![
     commits::argument,

@@ -18,7 +18,7 @@ use crate::stage::{self, MachineStage};
 /// Longest wait for a change of three machines, one after another, during which the operator may be killed several times.
 const LIMIT: Duration = Duration::from_secs(20 * 60);
 /// The release on the machines, and the next patch release, which has the same programs under another tag.
-const VERSIONS: [&str; 2] = ["v1.37.1", "v1.37.2"];
+const VERSIONS: [&str; 2] = ["v1.37.4", "v1.37.5"];
 /// Images whose tag is the version of Kubernetes.
 const PROGRAMS: [&str; 4] = [
     "kube-apiserver",

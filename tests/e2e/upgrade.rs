@@ -21,24 +21,22 @@ use crate::reprovision::{boot, edit, give_back, wait_idle};
 use crate::stage::{self, MACHINES_LIMIT, MachineStage, tell};
 use crate::{kills, pods};
 
-const NEW: &str = "v1.37.1";
+const NEW: &str = "v1.37.4";
 /// Longest wait for two changes of three machines, one after another, during which the operator may be killed several times.
 const LIMIT: Duration = Duration::from_secs(40 * 60);
-/// The release that all members of etcd need before one of them gets 3.7. kubeadm's default for 1.35 and 1.36 is older.
-const ETCD: &str = "3.6.11-0";
 /// The upgrade from the oldest supported release to [`NEW`]: what machines get, and which releases their API servers run
 /// meanwhile.
 const ALL_STEPS: [[&str; 2]; 10] = [
-    ["v1.34.12 with etcd 3.6.5-0", "v1.34.12"],
-    ["v1.35.12 with etcd 3.6.11-0", "v1.34.12"],
-    ["v1.35.12 with etcd 3.6.11-0", "v1.34.12 v1.35.12"],
-    ["v1.35.12 with etcd 3.6.11-0", "v1.35.12"],
-    ["v1.36.8 with etcd 3.6.11-0", "v1.35.12"],
-    ["v1.36.8 with etcd 3.6.11-0", "v1.35.12 v1.36.8"],
-    ["v1.36.8 with etcd 3.6.11-0", "v1.36.8"],
-    ["v1.37.1 with etcd 3.7.0-0", "v1.36.8"],
-    ["v1.37.1 with etcd 3.7.0-0", "v1.36.8 v1.37.1"],
-    ["v1.37.1 with etcd 3.7.0-0", "v1.37.1"],
+    ["v1.34.12 with etcd 3.6.18-0", "v1.34.12"],
+    ["v1.35.12 with etcd 3.6.18-0", "v1.34.12"],
+    ["v1.35.12 with etcd 3.6.18-0", "v1.34.12 v1.35.12"],
+    ["v1.35.12 with etcd 3.6.18-0", "v1.35.12"],
+    ["v1.36.8 with etcd 3.6.18-0", "v1.35.12"],
+    ["v1.36.8 with etcd 3.6.18-0", "v1.35.12 v1.36.8"],
+    ["v1.36.8 with etcd 3.6.18-0", "v1.36.8"],
+    ["v1.37.4 with etcd 3.7.5-0", "v1.36.8"],
+    ["v1.37.4 with etcd 3.7.5-0", "v1.36.8 v1.37.4"],
+    ["v1.37.4 with etcd 3.7.5-0", "v1.37.4"],
 ];
 
 #[test]
@@ -75,9 +73,7 @@ fn through_all_releases(stage: &MachineStage) -> Result<()> {
         mirror.trust(machine)?;
     }
     for release in between {
-        let mut software = Software::of_release(release)?;
-        software.tags.etcd = ETCD.to_owned();
-        bring_release(stage, &machines, &software)?;
+        bring_release(stage, &machines, &Software::of_release(release)?)?;
     }
     bring_release(stage, &machines, &Software::built()?)?;
     stage.wait_for_condition(&cluster.name, "AgentsConnected", MACHINES_LIMIT)?;

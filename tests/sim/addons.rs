@@ -55,7 +55,7 @@ fn init_prints_the_addons_that_can_work() {
         // Nobody has asked for the preset's addon.
         let (passes, said) = user.tries(&format!("{UP} --check"), Answers::Yes).await;
         assert!(passes && said.contains("lacks nft_queue"), "{said}");
-        user.sets("addons: [{name: policies, builtin: {name: network-policies, version: v1.1.3}}]");
+        user.sets("addons: [{name: policies, builtin: {name: network-policies, version: v1.2.0}}]");
         let (passes, said) = user.tries(UP, Answers::Yes).await;
         assert!(!passes && user.servers.deliveries() == [0; 3], "{said}");
         assert_says(&said, &["cp-2 lacks nft_queue", "--ignore modules"]);

@@ -26,7 +26,7 @@ async fn init_with_a_config_map(user: &mut User) {
     user.sets(
         "addons:
   - {name: network, contentFrom: {configMapKeyRef: {name: prod-network, key: flannel.yaml}}}
-  - {name: policies, builtin: {name: network-policies, version: v1.1.3}}
+  - {name: policies, builtin: {name: network-policies, version: v1.2.0}}
   - {name: metrics, builtin: {name: metrics-server, version: v0.9.2}}
   network: {podCIDRs: [10.244.0.0/16]}
   encryption: {enabled: true}

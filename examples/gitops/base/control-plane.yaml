@@ -9,7 +9,7 @@ metadata:
     kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   preset: v0.4
-  version: v1.37.3
+  version: v1.37.4
   # The workers take the pods and the traffic of load balancers.
   taints:
   - {key: node-role.kubernetes.io/control-plane, effect: NoSchedule}

@@ -14,11 +14,10 @@ use seedbed_clients::kube_ext::call::with_causes;
 use seedbed_clients::workload::{AddonClient, Presence, desired_objects};
 use seedbed_core::builtin;
 use seedbed_core::conditions::EventReason;
-use seedbed_core::crd::{Addon, AddonPolicy, AddonStatus, BuiltinName, ControlPlaneSpec};
+use seedbed_core::crd::{Addon, AddonPolicy, AddonStatus};
 use seedbed_core::domain::sha256_hex;
 use seedbed_core::resolve::fields::{Content, source_references};
 use seedbed_core::workload::addon::{self, AddonObject};
-use seedbed_core::workload::firewall;
 use tokio::time::timeout;
 use zeroize::Zeroizing;
 
@@ -139,7 +138,7 @@ async fn apply_one(
     let objects = objects(published, &content).await?;
     if addon.builtin.is_some() && row.hash.is_none() && attempt.applied.is_empty() {
         refuse_foreign(client, &objects).await?;
-        refuse_public_flannel(&published.object.spec, addon, client, &objects).await?;
+        flannel::refuse_public_addresses(&published.object.spec, addon, client, &objects).await?;
     }
     if write_objects(client, addon, &objects, late, row, attempt).await {
         (row.hash, row.objects, row.message) = (Some(hash), Some(count(objects.len())), None);
@@ -198,25 +197,6 @@ async fn refuse_foreign(client: &mut AddonClient, objects: &[AddonObject]) -> Re
                 "{object} belongs to another installation, so nothing was applied; uninstall that, or disable this addon"
             ));
         }
-    }
-    Ok(())
-}
-
-/// No delivery has checked the machines that boot from user data. A Flannel that runs already is left to a finding.
-async fn refuse_public_flannel(
-    spec: &ControlPlaneSpec,
-    addon: &Addon,
-    client: &mut AddonClient,
-    objects: &[AddonObject],
-) -> Result<(), String> {
-    let is_flannel = (addon.builtin.iter()).any(|builtin| builtin.name == BuiltinName::Flannel);
-    if is_flannel
-        && firewall::refuses_public_addresses(spec)
-        && let Some(address) = firewall::first_public_address(spec, [])
-        && let Some(pods) = objects.iter().find(|object| object.kind == "DaemonSet")
-        && client.presence(pods).await? == Presence::Missing
-    {
-        return Err(firewall::public_refusal(address));
     }
     Ok(())
 }

@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use testbed::agent;
 use testbed::wait::block_until;
 
-use super::last_release::{KEYS, LAST_FORMAT, RUNNING, wait_for_new_agents};
+use super::last_release::{KEYS, LAST_FORMAT, RUNNING, take_the_fixes, wait_for_new_agents};
 use crate::site::Site;
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads::{application_works, start_application, without_failed_calls};
@@ -33,6 +33,8 @@ pub fn new_chart(site: &Site) -> Result<()> {
     without_failed_calls(site, || upgrade(site))?;
     let after = kept()?;
     ensure!(after == before, "{before:?} is now {after:?}");
+    without_failed_calls(site, || take_the_fixes(|script| in_seed(site, script)))?;
+    is_healthy(site)?;
 
     let restore = format!("seedbed restore prod -n clusters --backup {backup} {IDENTITY} --yes");
     tell("aged", &in_seed(site, &restore)?);
@@ -75,11 +77,7 @@ fn upgrade(site: &Site) -> Result<()> {
         ),
     )?;
     tell("aged", &output);
-    wait_for_new_agents(
-        |script| in_seed(site, script),
-        "seedbed plan prod -n clusters",
-    )?;
-    is_healthy(site)
+    wait_for_new_agents(|script| in_seed(site, script))
 }
 
 fn is_healthy(site: &Site) -> Result<()> {

@@ -63,7 +63,6 @@ pub fn restore_with_old_files(site: &Site) -> Result<()> {
     let restore = "seedbed restore -f older.yaml --yes --lost server-1 --lost server-2";
     tell("aged", &site.run(restore)?);
     rescue::turn_on_together(lost)?;
-    // A manifest of that age has no backups.
     rescue::serves_again(site, "seedbed status -f older.yaml")?;
     site.awaits_release(VERSION)
 }

@@ -4,15 +4,45 @@ use std::fs;
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
 use testbed::checkout;
 
 use super::repository::Repository;
-use crate::site::Site;
+use crate::site::{CONTROL_PLANE, Site};
 use crate::stage::tell;
 
 const IMAGE: &str = concat!("registry.example.net/seedbed:", env!("CARGO_PKG_VERSION"));
+const KUBECTL: &str = "kubectl --kubeconfig prod.kubeconfig";
 
-/// Runs each block of the page that begins at the margin. The indented one needs Docker.
+struct Block {
+    language: String,
+    text: String,
+}
+
+/// The blocks of a page of the manual that begin at the margin.
+fn blocks(page: &str) -> Result<Vec<Block>> {
+    let page = fs::read_to_string(checkout().join(format!("docs/{page}.md")))?;
+    let fenced = page.split("\n```").skip(1).step_by(2);
+    let block = |fenced: &str| {
+        let (language, text) = fenced.split_once('\n').context("an empty block")?;
+        Ok(Block {
+            language: language.to_owned(),
+            text: text.to_owned(),
+        })
+    };
+    fenced.map(block).collect()
+}
+
+/// Runs the block of a page that has these words.
+fn run_block(site: &Site, page: &str, words: &str) -> Result<()> {
+    let mut all = blocks(page)?.into_iter();
+    let block = all.find(|block| block.text.contains(words));
+    let block = block.with_context(|| format!("{page}.md has no block with {words}"))?;
+    tell(page, &site.run(&format!("set -e\n{}", block.text))?);
+    Ok(())
+}
+
+/// Runs each block of the page but the indented one, which needs Docker.
 pub fn as_written(repository: &Repository<'_>) -> Result<()> {
     let site = repository.site;
     empty_the_seed(site)?;
@@ -23,11 +53,9 @@ pub fn as_written(repository: &Repository<'_>) -> Result<()> {
          systemctl restart systemd-resolved && ln -sf ../run/systemd/resolve/stub-resolv.conf /etc/resolv.conf",
     )?;
 
-    let page = fs::read_to_string(checkout().join("docs/quickstart.md"))?;
-    for block in page.split("\n```").skip(1).step_by(2) {
-        let (language, text) = block.split_once('\n').context("an empty block")?;
+    for Block { language, text } in blocks("quickstart")? {
         let began = Instant::now();
-        let output = match language {
+        let output = match language.as_str() {
             "yaml" => site.run(&format!(
                 "cat >prod.yaml <<'END'\n{text}\nEND\nfit-to-testbed prod.yaml"
             ))?,
@@ -39,11 +67,10 @@ pub fn as_written(repository: &Repository<'_>) -> Result<()> {
         );
     }
 
-    let kubectl = "kubectl --kubeconfig prod.kubeconfig";
-    site.run(&format!("{kubectl} -n kube-system rollout status deployment/coredns deployment/metrics-server --timeout=5m"))?;
+    site.run(&format!("{KUBECTL} -n kube-system rollout status deployment/coredns deployment/metrics-server --timeout=5m"))?;
     // The servers' default route is in their other network.
     let addresses = site.run(&format!(
-        "{kubectl} get nodes -o 'jsonpath={{..addresses[?(@.type==\"InternalIP\")].address}}'"
+        "{KUBECTL} get nodes -o 'jsonpath={{..addresses[?(@.type==\"InternalIP\")].address}}'"
     ))?;
     ensure!(addresses == "10.0.0.11 10.0.0.12 10.0.0.13", "{addresses}");
     for (number, file) in [
@@ -62,12 +89,87 @@ pub fn as_written(repository: &Repository<'_>) -> Result<()> {
     );
     // No server can reach that registry.
     site.run("kubectl -n clusters wait controlplanes.seedbed.dev/prod --for=condition=AgentsConnected --timeout=5m")?;
-    let agents = site.run(&format!("{kubectl} -n kube-system get pod seedbed-agent-cp-1 -o jsonpath={{.spec.containers[0].image}}"))?;
+    let agents = site.run(&format!("{KUBECTL} -n kube-system get pod seedbed-agent-cp-1 -o jsonpath={{.spec.containers[0].image}}"))?;
     ensure!(agents == IMAGE, "{agents}");
     site.refuses(
         "kubectl -n seedbed-system get secret clusters-ssh --as system:serviceaccount:seedbed-system:seedbed",
         &["forbidden"],
     )
+}
+
+/// Only the manifest and the SSH key outlast the seed. They bring the cluster back, and kubectl then restores a default backup.
+pub fn lost_seed(repository: &Repository<'_>) -> Result<()> {
+    let site = repository.site;
+    if !site.servers.laptop.file("/root/prod.yaml").exists() {
+        as_written(repository)?;
+    }
+    let backup = back_up_a_marker(repository)?;
+    let fingerprint =
+        "kubectl -n clusters get secrets prod-{ca,etcd,agent,sa} -o jsonpath={..data} | sha256sum";
+    let keys = site.run(fingerprint)?;
+    site.refuses(
+        "kubectl delete namespace clusters",
+        &["seedbed.dev/protected"],
+    )?;
+    site.run(
+        "set -e; helm uninstall seedbed -n seedbed-system --wait
+         kubectl delete validatingadmissionpolicybindings,validatingadmissionpolicies -l app.kubernetes.io/name=seedbed
+         kubectl delete crds -l app.kubernetes.io/managed-by=Helm; kubectl delete namespace clusters
+         rm -rf .config/seedbed",
+    )?;
+
+    run_block(site, "quickstart", "helm install")?;
+    run_block(site, "moving", "--identity clusters-key")?;
+    let is_healthy = |found: &Value| (found["status"]["health"] == "Healthy").then_some(());
+    repository.awaits(CONTROL_PLANE, "a healthy cluster", is_healthy)?;
+    ensure!(site.run(fingerprint)? == keys, "the keys have changed");
+
+    site.run(&format!("{KUBECTL} delete configmap marker"))?;
+    restore(repository, &backup)?;
+    site.run(&format!("{KUBECTL} get configmap marker"))?;
+    repository.awaits(CONTROL_PLANE, "a healthy cluster", is_healthy)
+}
+
+/// Returns the name of a backup that has ConfigMap `marker`.
+fn back_up_a_marker(repository: &Repository<'_>) -> Result<Value> {
+    let site = repository.site;
+    let newest = |found: &Value| {
+        found["status"]["backup"]["available"][0]
+            .get("name")
+            .cloned()
+    };
+    let first = repository.awaits(CONTROL_PLANE, "a backup without a line in the spec", newest)?;
+    let now = site.run(&format!(
+        "{KUBECTL} create configmap marker >/dev/null && sleep 1 && date -u +%FT%TZ"
+    ))?;
+    let patch = json!({"spec": {"backup": {"after": now}}});
+    site.run(&format!(
+        "kubectl -n clusters patch {CONTROL_PLANE} --type=merge -p '{patch}'"
+    ))?;
+    repository.awaits(CONTROL_PLANE, "a second backup", |found| {
+        newest(found).filter(|name| *name != first)
+    })
+}
+
+fn restore(repository: &Repository<'_>, backup: &Value) -> Result<()> {
+    let site = repository.site;
+    let name = "etcdrestores.seedbed.dev/undo";
+    let restore = json!({
+        "apiVersion": "seedbed.dev/v1alpha1", "kind": "EtcdRestore", "metadata": {"name": "undo"},
+        "spec": {"clusterRef": {"kind": "ControlPlane", "name": "prod"}, "source": {"backup": {"name": backup}}},
+    });
+    site.run(&format!(
+        "echo '{restore}' | kubectl -n clusters apply -f -"
+    ))?;
+    let hash = repository.awaits(name, "the plan", |found| {
+        found["status"]["plan"].get("hash").cloned()
+    })?;
+    site.run(&format!(
+        "kubectl -n clusters annotate {name} seedbed.dev/approve={hash}"
+    ))?;
+    repository.awaits(name, "the restore", |found| {
+        (found["status"]["phase"] == "Completed").then_some(())
+    })
 }
 
 /// Removes what `up` has installed, and gives its images the names that they would have in the registry.

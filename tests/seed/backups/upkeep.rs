@@ -15,7 +15,7 @@ async fn cluster(space: &Space<'_>, numbers: &[u8], mut spec: Value) -> Result<V
     let machines = numbers
         .iter()
         .map(|n| json!({"name": format!("e-{n}"), "address": address(*n)}));
-    let more = json!({"version": "3.6.16", "size": numbers.len(), "machines": machines.collect::<Vec<_>>()});
+    let more = json!({"version": "3.6.18", "size": numbers.len(), "machines": machines.collect::<Vec<_>>()});
     json_patch::merge(&mut spec, &more);
     space
         .create(&minimal::etcd_cluster::<EtcdCluster>(json!({"spec": spec})))
@@ -130,7 +130,7 @@ fn a_full_database_is_repaired_or_its_quota_is_named_and_backups_go_on() {
             .raw_patch(
                 "EtcdCluster",
                 "state",
-                &json!({"spec": {"version": "3.7.0"}}),
+                &json!({"spec": {"version": "3.7.5"}}),
             )
             .await?;
         let taken = async || {

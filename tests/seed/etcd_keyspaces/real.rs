@@ -31,7 +31,7 @@ pub fn address(number: u8) -> String {
 /// An EtcdCluster with one machine. It compacts every few seconds, so that a test sees it.
 pub fn etcd_cluster() -> EtcdCluster {
     minimal::etcd_cluster(json!({"spec": {
-        "version": "3.6.16",
+        "version": "3.6.18",
         "machines": [{"name": "e-1", "address": address(9)}],
         "extraArgs": [
             {"name": "auto-compaction-mode", "value": "periodic"},

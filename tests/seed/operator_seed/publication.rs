@@ -143,7 +143,7 @@ async fn founding(space: &Space<'_>, object: &ControlPlane) -> Result<String> {
     assert_eq!(cluster.labels()["seedbed.dev/control-plane"], "prod");
     assert_eq!(
         (cluster.spec.size, cluster.spec.version.as_str()),
-        (3, "3.7.0")
+        (3, "3.7.5")
     );
     assert_eq!(cluster.spec.machines, object.spec.machines);
     let map = space.api::<ConfigMap>().get("prod-etcd-ledger").await?;
@@ -319,7 +319,7 @@ fn status(object: &ControlPlane) -> Result<()> {
     let images = status["images"].to_string();
     for image in [
         "kube-apiserver:v1.37.1",
-        "etcd:3.7.0-0",
+        "etcd:3.7.5-0",
         "kube-proxy:v1.37.1",
         "coredns/coredns:",
     ] {

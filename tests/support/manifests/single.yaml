@@ -5,7 +5,7 @@ metadata:
   name: lab
   namespace: clusters
 spec:
-  version: v1.37.1
+  version: v1.37.4
   replicas: 1
   machines:
   - name: lab-1

@@ -69,7 +69,7 @@ case $(uname -m) in x86_64) arch=amd64 ;; *) arch=arm64 ;; esac
 # The first is for a manifest of 0.3.0, and the second for any other.
 versioned="" installation=""
 # The releases that the mirror has.
-for release in containerd=2.3.4 runc=1.4.3 cniPlugins=1.9.1; do
+for release in containerd=2.3.9 runc=1.4.5 cniPlugins=1.9.1; do
     program=${release%=*}
     download="template: https://$mirror/$program, sha256: {$arch: $(sha256sum <"srv/mirror/$program" | head -c 64)}"
     versioned+="s|^\\(      $program: {version: [0-9.]*\\)}|\\1, $download}|;"

@@ -8,7 +8,7 @@ metadata:
   name: demo
   namespace: clusters
 spec:
-  version: v1.37.1
+  version: v1.37.4
   endpoint:
     host: 198.18.0.10
   replicas: 3

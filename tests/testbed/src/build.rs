@@ -159,6 +159,11 @@ impl Component {
         if let Some((version, _)) = ready_made::taken(self)? {
             return Ok(version.to_owned());
         }
+        self.pinned_version()
+    }
+
+    /// The version in its go.mod, which is also Seedbed's default.
+    pub fn pinned_version(self) -> Result<String> {
         let file = self.source().join("go.mod");
         let text = std::fs::read_to_string(&file)
             .with_context(|| format!("cannot read {}", file.display()))?;

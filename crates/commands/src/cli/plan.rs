@@ -14,6 +14,7 @@ use seedbed_core::builtin;
 use seedbed_core::crd::{ControlPlane, NodePool};
 use seedbed_core::resolve::control_plane::Resolved;
 use seedbed_core::resolve::fields::newer_programs;
+use seedbed_core::versions::fixed_etcd;
 use seedbed_core::versions::{KUBELETS_BEHIND, images};
 use seedbed_diagnosis::Outcome;
 use serde_json::{Value, json};
@@ -129,6 +130,17 @@ fn newer<'a>(
     for ControlPlane { spec, .. } in control_planes {
         notes.extend(newer_programs(spec.machine_config.as_ref()));
         notes.extend(builtin::newer(spec));
+        let tag = spec
+            .etcd
+            .as_ref()
+            .and_then(|etcd| etcd.image_tag.as_deref());
+        if let Some(tag) = tag
+            && let Some(fixed) = fixed_etcd(tag)
+        {
+            notes.insert(format!(
+                "spec.etcd.imageTag is {tag}, which has known flaws; remove it, or set {fixed}"
+            ));
+        }
     }
     for pool in pools {
         notes.extend(newer_programs(pool.spec.machine_config.as_ref()));
@@ -252,10 +264,10 @@ mod tests {
         };
         let text = told("v1.35.12", json!({"url": {}}));
         for line in [
-            "\n  v1.36.8 with etcd 3.6.11-0, with kubelets of v1.33 or later\n",
-            "\n  v1.37.1 with etcd 3.7.0-0, with kubelets of v1.34 or later\n  no way back: for etcd, ",
+            "\n  v1.36.8 with etcd 3.6.18-0, with kubelets of v1.33 or later\n",
+            "\n  v1.37.1 with etcd 3.7.5-0, with kubelets of v1.34 or later\n  no way back: for etcd, ",
             "\n  registry.k8s.io/kube-apiserver:v1.36.8\n",
-            "\n  registry.k8s.io/etcd:3.6.11-0\n",
+            "\n  registry.k8s.io/etcd:3.6.18-0\n",
             "\n  https://dl.k8s.io/release/v1.37.1/bin/linux/{architecture}/kubelet\n",
         ] {
             assert!(text.contains(line), "{text}");

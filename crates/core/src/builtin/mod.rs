@@ -25,7 +25,7 @@ struct Known {
     image: &'static str,
     /// The oldest version that fits the template.
     oldest: &'static str,
-    /// Only a tag that the makers' own manifest names: a release may have no image yet.
+    /// Only a tag whose image is published: a release may have none yet.
     newest: &'static str,
     template: &'static str,
 }
@@ -43,7 +43,7 @@ fn known(name: BuiltinName) -> Known {
             repository: "registry.k8s.io/networking",
             image: "kube-network-policies",
             oldest: "v1.1.1",
-            newest: "v1.1.3",
+            newest: "v1.2.0",
             template: include_str!("network-policies.yaml"),
         },
         BuiltinName::MetricsServer => Known {

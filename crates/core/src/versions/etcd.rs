@@ -1,19 +1,19 @@
 //! What depends on the version of etcd.
 
-/// First patch release of each etcd 3 minor that keeps users apart. In earlier ones, a user who may read one key can watch
-/// all keys after it (CVE-2026-73499). In early releases of 3.6, a transaction can also read and write any key
-/// (CVE-2026-33343).
-const ETCD_KEEPS_USERS_APART: [(u32, u32); 2] = [(6, 14), (7, 1)];
+/// For each etcd 3 minor, the image of the first patch release without a known flaw. In earlier ones, a user who may read one key
+/// can read all keys after it, and a power cut after a defragmentation can lose writes.
+const FIXED: [&str; 2] = ["3.6.18-0", "3.7.5-0"];
+
+/// The image that replaces a version or tag with known flaws; `None`: Seedbed knows of none.
+pub fn fixed_etcd(tag: &str) -> Option<&'static str> {
+    FIXED.into_iter().find(|fixed| {
+        etcd_minor(fixed) == etcd_minor(tag) && etcd_release(fixed) > etcd_release(tag)
+    })
+}
 
 /// Whether this version of etcd, as its members report it, confines users to what their roles permit.
 pub fn etcd_keeps_users_apart(version: &str) -> bool {
-    let Some((minor, patch)) = etcd_release(version) else {
-        return false;
-    };
-    let mut first = ETCD_KEEPS_USERS_APART.iter();
-    let newest = ETCD_KEEPS_USERS_APART.last().map(|(newest, _)| *newest);
-    let known = first.find(|(known, _)| *known == minor);
-    known.map_or(Some(minor) > newest, |(_, first)| patch >= *first)
+    etcd_minor(version) >= etcd_minor(FIXED[0]) && fixed_etcd(version).is_none()
 }
 
 /// Per etcd 3 minor, the image that all members must run before the first of them is upgraded to the next minor: earlier
@@ -21,7 +21,7 @@ pub fn etcd_keeps_users_apart(version: &str) -> bool {
 const BEFORE_NEXT_MINOR: [(u32, &str); 2] = [(5, "3.5.32-0"), (6, "3.6.11-0")];
 
 /// Tag of the oldest image from which this etcd 3 minor can be upgraded to the next one; `None`: any.
-pub fn etcd_before_next_minor(minor: u32) -> Option<&'static str> {
+pub(super) fn etcd_before_next_minor(minor: u32) -> Option<&'static str> {
     let mut known = BEFORE_NEXT_MINOR.iter();
     known
         .find(|(known, _)| *known == minor)
@@ -35,17 +35,22 @@ pub fn etcd_upgrade_fault(tag: &str, oldest: (u32, u32)) -> Option<String> {
     let (runs, patch) = oldest;
     let needed = etcd_before_next_minor(runs);
     let before = needed.filter(|before| etcd_release(before) > Some(oldest));
-    let before = before.map(|before| match tag.contains('-') {
-        true => before,
-        false => before.strip_suffix("-0").unwrap_or(before),
-    });
+    let spelt = |image: &'static str| {
+        if tag.contains('-') {
+            image
+        } else {
+            image.trim_end_matches("-0")
+        }
+    };
     match before {
         _ if minor > runs.saturating_add(1) => Some(format!(
             "{tag} leaves a minor release out: a member runs 3.{runs}.{patch}; choose 3.{}.x first",
             runs + 1
         )),
         Some(before) if minor > runs => Some(format!(
-            "a member runs 3.{runs}.{patch}, and all need {before} or later before one gets {tag}; choose {before} first"
+            "a member runs 3.{runs}.{patch}, and all need {} or later before one gets {tag}; choose {} first",
+            spelt(before),
+            spelt(fixed_etcd(before).unwrap_or(before))
         )),
         _ => None,
     }

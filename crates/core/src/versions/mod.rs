@@ -23,7 +23,7 @@ mod v1_38;
 #[doc(hidden)]
 pub use configuration_types::unlisted_fields;
 pub(crate) use configuration_types::{field_range, misfits};
-pub use etcd::{etcd_keeps_users_apart, etcd_minor, etcd_release, etcd_upgrade_fault};
+pub use etcd::{etcd_keeps_users_apart, etcd_minor, etcd_release, etcd_upgrade_fault, fixed_etcd};
 pub use flags::{UnknownFlag, flag_type, gate_lock, kubeadm_gate_lock, lacking_gates};
 #[doc(hidden)]
 pub use images::image_with_etcdutl;

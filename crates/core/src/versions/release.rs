@@ -1,5 +1,7 @@
 //! What can differ between releases of Kubernetes.
 
+use super::fixed_etcd;
+
 /// What kubeadm of one release writes differently from others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Release {
@@ -49,6 +51,11 @@ pub(super) struct Minor {
 }
 
 impl Release {
+    /// Tag of the etcd image that members get: kubeadm's, or a later patch release if that has known flaws.
+    pub fn default_etcd_tag(&self) -> &'static str {
+        fixed_etcd(self.etcd_tag).unwrap_or(self.etcd_tag)
+    }
+
     /// The etcd version without the image's revision: `3.7.0`.
     pub fn etcd_version(&self) -> &'static str {
         self.etcd_tag

@@ -48,9 +48,9 @@ fn what_changes_inside_a_minor_changes_with_its_patch_release() {
 
 #[test]
 fn a_newer_patch_counts_as_the_newest_that_is_known() {
-    assert_eq!(newest_known(version("v1.37.3")), None);
+    assert_eq!(newest_known(version("v1.37.4")), None);
     let known = newest_known(version("v1.37.4")).unwrap();
-    assert_eq!(known, version("v1.37.3"));
+    assert_eq!(known, version("v1.37.4"));
     assert_eq!(release(version("v1.37.4")), release(known));
     assert_eq!(newest_known(version("v1.99.0")), None);
     for minor in supported_minors() {
@@ -123,15 +123,25 @@ fn everything_that_a_release_drops_has_a_successor_or_advice() {
 }
 
 #[test]
+fn no_release_of_kubernetes_gets_an_etcd_with_known_flaws() {
+    for minor in 34..=38 {
+        let release = release(newest_of(minor).unwrap()).unwrap();
+        let tag = release.default_etcd_tag();
+        assert!(etcd_keeps_users_apart(tag), "{tag}");
+        assert_eq!(etcd_minor(tag), etcd_minor(release.etcd_tag));
+    }
+}
+
+#[test]
 fn only_patched_releases_of_etcd_keep_users_apart() {
-    for version in ["3.6.14", "3.6.16", "3.7.1", "3.7.4", "3.8.0", "3.10.0"] {
+    for version in ["3.6.18", "3.6.20", "3.7.5", "3.7.10", "3.8.0", "3.10.0"] {
         assert!(etcd_keeps_users_apart(version), "{version}");
     }
     for version in [
         "3.5.33",
         "3.6.0",
-        "3.6.13",
-        "3.7.0",
+        "3.6.17",
+        "3.7.4",
         "3.7.0-rc.0",
         "4.0.0",
         "",

@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use super::etcd::{etcd_before_next_minor, etcd_minor, etcd_release};
+use super::etcd::etcd_release;
 use super::releases::{newest_of, release};
 use crate::domain::KubeVersion;
 
@@ -87,16 +87,15 @@ pub fn upgrade_steps(
 ) -> Vec<UpgradeStep> {
     let mut steps = Vec::new();
     let mut at = published.clone();
-    let mut etcd = oldest.etcd.or(at.etcd_release());
+    // etcd takes its next minor release only from a late patch release, such as every default is.
+    let etcd = oldest.etcd.or(at.etcd_release());
     let waits_for_etcd = at.version.minor < wanted.minor && etcd < at.etcd_release();
     if oldest.version.minor < at.version.minor || waits_for_etcd {
-        etcd = at.etcd_release();
         steps.push(at.clone());
     }
     while at.version.minor < wanted.minor
-        && let Some(next) = next(&at, etcd, wanted)
+        && let Some(next) = next(&at, wanted)
     {
-        etcd = next.etcd_release();
         steps.push(next.clone());
         at = next;
     }
@@ -130,35 +129,20 @@ impl UpgradeStep {
     }
 }
 
-/// The step after `at`, once all machines run that, with members of release `etcd`.
-fn next(at: &UpgradeStep, etcd: Option<(u32, u32)>, wanted: KubeVersion) -> Option<UpgradeStep> {
+/// The step after `at`, once all machines run that.
+fn next(at: &UpgradeStep, wanted: KubeVersion) -> Option<UpgradeStep> {
     let minor = at.version.minor + 1;
-    let version = match minor == wanted.minor {
-        true => wanted,
-        false => newest_of(minor)?,
+    let version = if minor == wanted.minor {
+        wanted
+    } else {
+        newest_of(minor)?
     };
-    let (Some(tag), Some(runs)) = (&at.etcd, etcd) else {
-        let etcd = at.etcd.clone();
-        return Some(UpgradeStep { version, etcd });
-    };
-    let tag = newer_etcd(tag, release(version).ok()?.etcd_tag);
-    let with_etcd = |version, tag: &str| {
-        let etcd = Some(tag.to_owned());
-        Some(UpgradeStep { version, etcd })
-    };
-    if etcd_minor(tag) > Some(runs.0) {
-        let before = etcd_before_next_minor(runs.0);
-        if let Some(before) = before.filter(|before| etcd_release(before) > Some(runs)) {
-            return with_etcd(at.version, before);
-        }
-    }
-    // If another minor follows, members get the patch release that it requires now, which saves them a change of its own.
-    let before = etcd_minor(tag).and_then(etcd_before_next_minor);
-    let before = before.filter(|_| minor < wanted.minor);
-    with_etcd(
-        version,
-        before.map_or(tag, |before| newer_etcd(before, tag)),
-    )
+    let usual = release(version).ok()?.default_etcd_tag();
+    let etcd = at
+        .etcd
+        .as_deref()
+        .map(|tag| newer_etcd(tag, usual).to_owned());
+    Some(UpgradeStep { version, etcd })
 }
 
 #[cfg(test)]

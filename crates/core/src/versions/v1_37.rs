@@ -16,7 +16,7 @@ pub(super) const FIRST: Release = Release {
 
 pub(super) const MINOR: Minor = Minor {
     minor: 37,
-    newest_patch: 3,
+    newest_patch: 4,
     dropped_resources: &[
         ["podgroups", "v1alpha2", "scheduling.k8s.io"],
         ["workloads", "v1alpha2", "scheduling.k8s.io"],

@@ -1,9 +1,11 @@
-//! Keeps the preset's Flannel out of a cluster that has another network plugin, or is about to get one.
+//! When Flannel is not installed: beside another network plugin, and between public addresses.
 
 use seedbed_clients::kube_ext::call::with_causes;
-use seedbed_clients::workload::network_plugin;
+use seedbed_clients::workload::{AddonClient, Presence, network_plugin};
 use seedbed_core::builtin::{self, other_plugins};
-use seedbed_core::crd::{Addon, BuiltinName};
+use seedbed_core::crd::{Addon, BuiltinName, ControlPlaneSpec};
+use seedbed_core::workload::addon::AddonObject;
+use seedbed_core::workload::firewall;
 
 use super::{content, objects};
 use crate::control_plane::live::Live;
@@ -53,6 +55,25 @@ pub(super) async fn refuse_second_plugin(
                 ));
             }
         }
+    }
+    Ok(())
+}
+
+/// No delivery has checked the machines that boot from user data. A Flannel that runs already is left to a finding.
+pub(super) async fn refuse_public_addresses(
+    spec: &ControlPlaneSpec,
+    addon: &Addon,
+    client: &mut AddonClient,
+    objects: &[AddonObject],
+) -> Result<(), String> {
+    let is_flannel = (addon.builtin.iter()).any(|builtin| builtin.name == BuiltinName::Flannel);
+    if is_flannel
+        && firewall::refuses_public_addresses(spec)
+        && let Some(address) = firewall::first_public_address(spec, [])
+        && let Some(pods) = objects.iter().find(|object| object.kind == "DaemonSet")
+        && client.presence(pods).await? == Presence::Missing
+    {
+        return Err(firewall::public_refusal(address));
     }
     Ok(())
 }

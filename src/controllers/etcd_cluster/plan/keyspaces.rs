@@ -34,7 +34,7 @@ pub struct KeyspaceFacts {
     pub access: Option<Access>,
     /// Why it could not be read.
     pub unread: Option<String>,
-    /// Version of a member that lets users watch each other's keys.
+    /// Version of a member that lets users read each other's keys.
     pub leaky: Option<String>,
 }
 
@@ -66,8 +66,8 @@ pub fn plan(recorded: &[Record], seen: &KeyspaceFacts) -> Plan {
     plan.report_left();
     if let Some(version) = seen.leaky.as_ref().filter(|_| plan.in_use() > 1) {
         plan.notes.push(format!(
-            "the ControlPlanes that share it can watch each other's keys, because members run etcd {version}: set \
-             spec.version to 3.7.1 or later and boot the machines again, one by one"
+            "the ControlPlanes that share it can read each other's keys, because members run etcd {version}: set \
+             spec.version to 3.7.5, 3.6.18 or a later patch release"
         ));
     }
     for uid in confirmed {
@@ -276,8 +276,8 @@ impl Plan {
             let joins = self.in_use() > 0 && !one.published;
             if let Some(version) = seen.leaky.as_ref().filter(|_| joins) {
                 self.awaited.push(format!(
-                    "members of etcd 3.7.1 or later, or 3.6.14, for ControlPlane {:?}: those of {version} let a \
-                     control plane watch the keys of others; set spec.version and boot the machines again, one by one",
+                    "members of etcd 3.7.5, 3.6.18 or a later patch release for ControlPlane {:?}: those of {version} let a \
+                     control plane read the keys of others; raise spec.version",
                     one.name
                 ));
                 continue;

@@ -19,8 +19,8 @@ pub const NEXT_RELEASE: &str = "1.38.0";
 /// The Go that it needs.
 pub(super) const NEXT_GO: &str = "go1.27.3";
 
-/// The patch release after the testbed's own containerd.
-pub const NEXT_CONTAINERD: &str = "2.3.5";
+/// A later release than the testbed's own containerd.
+pub const NEXT_CONTAINERD: &str = "2.4.4";
 
 /// The path of a program of any Kubernetes release, such as `1.36.8`. All programs of a release are one binary, which takes
 /// minutes to build if it is missing.

@@ -47,7 +47,10 @@ impl Programs {
 #[derive(Clone, Debug)]
 pub struct Tags {
     pub kubernetes: String,
+    /// Seedbed's default.
     pub etcd: String,
+    /// Another name of the same image, for clusters that kubeadm or an earlier Seedbed makes.
+    pub kubeadm_etcd: String,
     pub coredns: String,
     pub pause: String,
 }
@@ -67,8 +70,8 @@ pub const COMPONENTS: [&str; 4] = [
 ];
 
 impl Tags {
-    /// Asks the given kubeadm, so that the names cannot differ from what Kubernetes wants.
-    pub fn of_kubeadm(kubeadm: &Path) -> Result<Self> {
+    /// Asks the given kubeadm, so that the names cannot differ from what Kubernetes wants. `etcd` is the tag that Seedbed chooses.
+    pub fn of_kubeadm(kubeadm: &Path, etcd: &str) -> Result<Self> {
         let version = progress::output(Command::new(kubeadm).args(["version", "-o", "short"]))?;
         let mut list = Command::new(kubeadm);
         list.args([
@@ -87,7 +90,8 @@ impl Tags {
         };
         Ok(Self {
             kubernetes: tag("kube-apiserver")?,
-            etcd: tag("etcd")?,
+            etcd: etcd.to_owned(),
+            kubeadm_etcd: tag("etcd")?,
             coredns: tag("coredns/coredns")?,
             pause: tag("pause")?,
         })
@@ -126,8 +130,10 @@ pub fn images(tags: &Tags) -> Vec<Image> {
             image(reference, layers, &format!("/usr/local/bin/{name}"), "")
         })
         .collect();
-    let etcd = format!("{REPOSITORY}/etcd:{}", tags.etcd);
-    images.push(image(etcd, &["base", "etcd"], "/usr/local/bin/etcd", ""));
+    for tag in [&tags.etcd, &tags.kubeadm_etcd] {
+        let etcd = format!("{REPOSITORY}/etcd:{tag}");
+        images.push(image(etcd, &["base", "etcd"], "/usr/local/bin/etcd", ""));
+    }
     images.push(image(
         tags.pause_reference(),
         &["pause"],

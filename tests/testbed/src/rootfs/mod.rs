@@ -54,14 +54,11 @@ impl Software {
         Self::of(&build::of_release("kubeadm", version)?, Component::Etcd36)
     }
 
-    /// The same for [`build::NEXT_RELEASE`], with the etcd and the CoreDNS that its kubeadm names.
+    /// The same for [`build::NEXT_RELEASE`], with the CoreDNS that its kubeadm names.
     pub fn next() -> Result<Self> {
         let kubeadm = build::of_release("kubeadm", build::NEXT_RELEASE)?;
         let mut next = Self::of(&kubeadm, Component::Etcd)?;
         let (images, tags) = (&mut next.images, &next.tags);
-        let etcd = build::programs_of(Component::Etcd, tags.etcd.trim_end_matches("-0"))?;
-        [images.etcd, images.etcdctl, images.etcdutl] =
-            ["etcd", "etcdctl", "etcdutl"].map(|name| etcd.join(name));
         let dns = build::programs_of(Component::Coredns, tags.coredns.trim_start_matches('v'))?;
         images.coredns = dns.join("coredns");
         Ok(next)
@@ -78,11 +75,12 @@ impl Software {
             pause: pause()?,
             kubernetes: kubeadm.parent().context("it has no folder")?.to_owned(),
         };
+        let etcd_tag = format!("{}-0", etcd.pinned_version()?);
         Ok(Self {
             containerd: build::program(Containerd, "containerd")?,
             containerd_shim: build::program(Containerd, "containerd-shim-runc-v2")?,
             ctr: build::program(Containerd, "ctr")?,
-            tags: content::Tags::of_kubeadm(kubeadm)?,
+            tags: content::Tags::of_kubeadm(kubeadm, &etcd_tag)?,
             images,
         })
     }

@@ -124,9 +124,9 @@ impl<'a> Draft<'a> {
             if repository != usual {
                 self.spec()["etcd"]["imageRepository"] = repository.into();
             }
-            if release.is_some_and(|release| release.etcd_tag != tag) {
+            if release.is_some_and(|release| release.default_etcd_tag() != tag) {
                 self.spec()["etcd"]["imageTag"] = tag.into();
-                self.notes.push("spec.etcd.imageTag: keeps the etcd that runs; remove it to have etcd follow spec.version".to_owned());
+                self.notes.push("spec.etcd.imageTag: keeps the etcd that runs; remove it after the adoption, so that etcd gets its fixes and follows spec.version".to_owned());
             }
         } else if api_server.flag("etcd-cafile").is_some() {
             self.spec()["etcd"]["external"]["secretName"] = secret.into();

@@ -56,7 +56,7 @@ fn found(checker: &mut Checker, object: &ControlPlane) -> Option<Versions> {
     let published = published.and_then(|status| status.published.as_ref());
     let last = published.and_then(|published| published.version.parse::<KubeVersion>().ok());
     let version = checker.take(path, version_now(last.or(oldest), oldest, wanted))?;
-    let tag = checker.take(path, release(version))?.etcd_tag;
+    let tag = checker.take(path, release(version))?.default_etcd_tag();
     let last = published.and_then(|published| published.etcd_image_tag.as_deref());
     let tag = last.map_or(tag, |last| newer_etcd(last, tag));
     let now = UpgradeStep {

@@ -22,31 +22,48 @@ struct Pinned {
 
 /// The static build: the other one needs a later glibc than RHEL 9 has.
 const CONTAINERD: Pinned = Pinned {
-    version: "2.3.4",
+    version: "2.3.9",
     template: "https://github.com/containerd/containerd/releases/download/v{version}/containerd-static-{version}-linux-{architecture}.tar.gz",
+    sha256: [
+        "f4bf30757586f83e8b8e5adb2cf1a2d4b0056108b3fa88308a324a52da1469b6",
+        "57181c08cd11a694560635e597b112fdaa655af58c1238d9f47b9487a84269fb",
+    ],
+};
+
+const CONTAINERD_2_3_4: Pinned = Pinned {
+    version: "2.3.4",
     sha256: [
         "1d0eccd52471ab75e8d4645b538f73dc635f905cd2be776366eb1036a0089595",
         "ad21f456a69bca9c183a8bde892a7576d5d09ae88b3e376a47bde4a886037ab3",
     ],
+    ..CONTAINERD
 };
 
-/// For a spec that names a mirror or checksums. They were chosen for this release, and would fail with another.
-const MIRRORED_CONTAINERD: Pinned = Pinned {
+const CONTAINERD_2_2_7: Pinned = Pinned {
     version: "2.2.7",
-    template: CONTAINERD.template,
     sha256: [
         "a1df5b5398fe9002c0217de7959bb5642e8deb5be965dcfef4c012ee90c09561",
         "5b1861b40bfdaa9078bb726eb192a8ec4c2667504b8e87c981189cfe2441bc9d",
     ],
+    ..CONTAINERD
 };
 
 const RUNC: Pinned = Pinned {
-    version: "1.4.3",
+    version: "1.4.5",
     template: "https://github.com/opencontainers/runc/releases/download/v{version}/runc.{architecture}",
+    sha256: [
+        "22e59962a5735051866690cbc71ccfd529dbbd35d912078b4f3bc313435f1b41",
+        "f5ff61e55b266cfeff005d3a12878a420a167151cc2303fa29ae1d52e0b3991e",
+    ],
+};
+
+const RUNC_1_4_3: Pinned = Pinned {
+    version: "1.4.3",
     sha256: [
         "f6ae8efc0fa40079e1475e97cbe9d1bd3f106a28d6af78a11d9f1bd565515e60",
         "633301e2e32f8a5ad54031aab4901eb00308bec677dd15faa2751e8f9dab5ca4",
     ],
+    ..RUNC
 };
 
 const CNI_PLUGINS: Pinned = Pinned {
@@ -58,22 +75,30 @@ const CNI_PLUGINS: Pinned = Pinned {
     ],
 };
 
-/// The releases whose checksums Seedbed has. The first is installed if a spec names none.
+/// The releases whose checksums Seedbed has. The first is the newest, and the default.
 fn known(program: Program) -> &'static [Pinned] {
     match program {
-        Program::Containerd => &[CONTAINERD, MIRRORED_CONTAINERD],
-        Program::Runc => &[RUNC],
+        Program::Containerd => &[CONTAINERD, CONTAINERD_2_3_4, CONTAINERD_2_2_7],
+        Program::Runc => &[RUNC, RUNC_1_4_3],
         Program::CniPlugins => &[CNI_PLUGINS],
     }
 }
 
-/// The newest release that Seedbed knows. Machines verify one that is not [`known`] with its makers' checksum file.
+/// The newest release that Seedbed knows.
 #[doc(hidden)]
 pub fn newest_release(program: Program) -> &'static str {
+    known(program)[0].version
+}
+
+/// The release that an entry without a `version` means. Checksums, and a URL without `{version}`, fit one file only: that of the
+/// release which was the default when they were written.
+fn implied(program: Program, given: &Download) -> Pinned {
+    let has_checksums = given.sha256.as_ref().is_some_and(|sums| !sums.is_empty());
+    let has_fixed_url = given.template.iter().any(|url| !url.contains("{version}"));
     match program {
-        Program::Containerd => "2.3.9",
-        Program::Runc => "1.4.5",
-        Program::CniPlugins => CNI_PLUGINS.version,
+        Program::Containerd if has_checksums || has_fixed_url => CONTAINERD_2_2_7,
+        Program::Runc if has_checksums || has_fixed_url => RUNC_1_4_3,
+        _ => known(program)[0],
     }
 }
 
@@ -92,12 +117,14 @@ pub fn newer_programs(config: Option<&MachineConfig>) -> Vec<String> {
     let given = config.and_then(|config| config.installation.as_ref());
     let note = |program: Program| {
         let (field, newest) = (program.field(), newest_release(program));
-        match download_of(given?, program).version {
+        let download = download_of(given?, program);
+        let implied = implied(program, &download).version;
+        match download.version {
             Some(version) if numbers(&version) < numbers(newest) => Some(format!(
                 "{PATH}.{field}.version is {version}; Seedbed knows {newest}"
             )),
-            None if known(program)[0].version != newest => Some(format!(
-                "{PATH}.{field}.version is not set, so machines keep what they have; Seedbed knows {newest}"
+            None if implied != newest => Some(format!(
+                "{PATH}.{field}.version is not set, so its template or sha256 stands for {implied}; Seedbed knows {newest}"
             )),
             _ => None,
         }
@@ -171,10 +198,7 @@ pub(crate) fn installation(
 
 /// An official release, with what the user has `given` in place of its parts.
 fn release(checker: &mut Checker, field: &str, program: Program, given: &Download) -> Release {
-    let usual = match program {
-        Program::Containerd if *given != Download::default() => MIRRORED_CONTAINERD,
-        _ => known(program)[0],
-    };
+    let usual = implied(program, given);
     let version = given.version.as_deref().unwrap_or(usual.version);
     let pinned = known(program).iter().find(|it| it.version == version);
     let pinned = pinned

@@ -1,55 +1,45 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::versions::etcd::etcd_before_next_minor;
 
 fn version(text: &str) -> KubeVersion {
     text.parse().unwrap()
 }
 
-/// The steps of an upgrade from a version with its default etcd.
-fn steps(from: &str, to: &str, in_place: bool) -> Vec<String> {
+/// The steps of an upgrade from a version whose members run `etcd`.
+fn steps(from: &str, etcd: &str, to: &str) -> Vec<String> {
     let from = version(from);
-    let etcd = release(from).unwrap().etcd_tag;
     let published = UpgradeStep {
         version: from,
-        etcd: Some(etcd.to_owned()),
+        etcd: Some(release(from).unwrap().default_etcd_tag().to_owned()),
     };
     let oldest = Oldest {
         version: from,
         etcd: etcd_release(etcd),
     };
-    let steps = upgrade_steps(&published, oldest, version(to), in_place);
+    let steps = upgrade_steps(&published, oldest, version(to), true);
     steps.iter().map(ToString::to_string).collect()
 }
 
 #[test]
 fn no_minor_release_is_left_out() {
-    let last = "v1.37.1 with etcd 3.7.0-0";
     assert_eq!(
-        steps("v1.34.4", "v1.37.1", false),
+        steps("v1.34.4", "3.6.18", "v1.37.1"),
         [
-            "v1.35.12 with etcd 3.6.11-0",
-            "v1.36.8 with etcd 3.6.11-0",
-            last
+            "v1.35.12 with etcd 3.6.18-0",
+            "v1.36.8 with etcd 3.6.18-0",
+            "v1.37.1 with etcd 3.7.5-0"
         ]
     );
-    // The default etcd of v1.36 is older than that.
-    assert_eq!(
-        steps("v1.34.4", "v1.36.2", false),
-        ["v1.35.12 with etcd 3.6.11-0", "v1.36.2 with etcd 3.6.11-0"]
-    );
-    assert_eq!(
-        steps("v1.36.8", "v1.37.1", false),
-        ["v1.36.8 with etcd 3.6.11-0", last]
-    );
-    assert!(steps("v1.37.0", "v1.37.3", false).is_empty());
+    assert!(steps("v1.37.0", "3.7.5", "v1.37.3").is_empty());
 }
 
 #[test]
-fn in_place_etcd_gets_its_next_minor_release_with_the_api_servers() {
+fn members_with_the_etcd_of_kubeadm_get_its_patch_release_first() {
     assert_eq!(
-        steps("v1.36.8", "v1.37.1", true),
-        ["v1.36.8 with etcd 3.6.11-0", "v1.37.1 with etcd 3.7.0-0"]
+        steps("v1.36.8", "3.6.8", "v1.37.1"),
+        ["v1.36.8 with etcd 3.6.18-0", "v1.37.1 with etcd 3.7.5-0"]
     );
 }
 
@@ -178,6 +168,7 @@ struct World {
 impl World {
     fn new(machines: usize, minor: u32, worker: u32, in_place: bool) -> Self {
         let version = newest_of(minor).unwrap();
+        // As after an adoption, or from an earlier Seedbed.
         let etcd = release(version).unwrap().etcd_tag;
         let step = UpgradeStep {
             version,
@@ -217,7 +208,7 @@ impl World {
         let now = version_now(Some(self.recorded.version), Some(self.running), self.wanted);
         let Ok(version) = now else { return false };
         let tag = self.recorded.etcd.as_deref().unwrap();
-        let etcd = newer_etcd(tag, release(version).unwrap().etcd_tag).to_owned();
+        let etcd = newer_etcd(tag, release(version).unwrap().default_etcd_tag()).to_owned();
         self.published = UpgradeStep {
             version,
             etcd: Some(etcd),

@@ -219,7 +219,7 @@ fn no_release_is_published_that_most_members_cannot_get() {
     world.issue_and_found();
     for (runs, says) in [
         (["3.6.11", "3.6.14", "3.7.0"], ""),
-        (["3.6.10", "3.6.10", "3.6.14"], "choose 3.6.11 first"),
+        (["3.6.10", "3.6.10", "3.6.14"], "choose 3.6.18 first"),
         (["3.8.0", "3.8.0", "3.7.0"], "choose 3.8.x or later"),
         // It may lie, and must not keep itself from being replaced.
         (["3.7.0", "3.7.0", "3.99.0"], ""),

@@ -189,7 +189,7 @@ fn members_get_one_minor_release_after_another_and_never_an_earlier_one() {
         // The upgrade is half done.
         ("3.7.0", ["3.7.0", "3.6.11"], ""),
         ("3.7.0", ["3.7.1", "3.7.1"], ""),
-        ("3.7.0", ["3.6.14", "3.6.10"], "choose 3.6.11 first"),
+        ("3.7.0", ["3.6.14", "3.6.10"], "choose 3.6.18 first"),
         ("3.8.0", ["3.6.14", "3.6.14"], "choose 3.7.x first"),
         ("3.6.14", ["3.6.14", "3.7.0"], "choose 3.7.x or later"),
     ] {
@@ -247,7 +247,7 @@ fn who_may_replace_a_machine_and_who_has_to_go_is_seen() {
     let mut world = reprovisioned();
     world.object["status"]["members"][0]["version"] = json!("3.6.10");
     let (_, _, unsettled) = seen(&world);
-    assert!(unsettled.unwrap().contains("choose 3.6.11 first"));
+    assert!(unsettled.unwrap().contains("choose 3.6.18 first"));
 }
 
 /// Otherwise, data that need more than the present quota would keep etcd from getting another one.

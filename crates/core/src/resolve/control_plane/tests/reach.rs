@@ -80,7 +80,7 @@ fn an_installation_and_a_destination_outdate_no_machine() {
     ]);
     assert_eq!(prepared.machine, installed.machine);
     let script = String::from_utf8(installed.assemble(1 << 20).unwrap().user_data).unwrap();
-    assert!(script.contains("/v2.3.4/containerd-static-2.3.4-linux-{architecture}.tar.gz"));
+    assert!(script.contains("/v2.3.9/containerd-static-2.3.9-linux-{architecture}.tar.gz"));
     assert!(script.contains("echo nf_conntrack >/etc/modules-load.d/"));
     let needs = Needs::in_script(&script).unwrap();
     assert_eq!(needs.ports, [2381, 6443, 10257, 10259, 2379, 2380, 10250]);
@@ -89,12 +89,19 @@ fn an_installation_and_a_destination_outdate_no_machine() {
 }
 
 #[test]
-fn a_mirror_of_containerd_is_asked_for_the_release_that_it_was_made_for() {
-    let mirror = json!({"containerd": {"template": "https://mirror.example.net/{version}"}});
-    let config = json!({"installation": mirror, "format": "Script"});
-    let [machine] = machines([&[("/spec/machineConfig", config)]]);
-    let script = String::from_utf8(machine.assemble(1 << 20).unwrap().user_data).unwrap();
-    assert!(script.contains("https://mirror.example.net/2.2.7") && script.contains("amd64=a1df5b"));
+fn only_a_download_that_fits_one_file_keeps_an_earlier_release() {
+    let script = |containerd| {
+        let config = json!({"installation": {"containerd": containerd}, "format": "Script"});
+        let [machine] = machines([&[("/spec/machineConfig", config)]]);
+        String::from_utf8(machine.assemble(1 << 20).unwrap().user_data).unwrap()
+    };
+    let mirrored = script(json!({"template": "https://mirror.example.net/{version}"}));
+    assert!(mirrored.contains("https://mirror.example.net/2.3.9"));
+    assert!(mirrored.contains("amd64=f4bf30"));
+    let one_file = script(json!({"template": "https://mirror.example.net/containerd.tgz"}));
+    assert!(one_file.contains("amd64=a1df5b"));
+    let verified = script(json!({"sha256": {"amd64": "0".repeat(64)}}));
+    assert!(verified.contains("/v2.2.7/"));
 }
 
 #[test]

@@ -66,12 +66,12 @@ fn a_member_that_keeps_its_release_is_named_once_nothing_else_is_left() {
     };
     let why = held("3.6.8", NEW, None).unwrap();
     assert!(
-        why.starts_with("etcd on cp-2 is 3.6.8, not 3.6.11-0: "),
+        why.starts_with("etcd on cp-2 is 3.6.8, not 3.6.18-0: "),
         "{why}"
     );
     assert_eq!(held("3.6.8", NEW, Some("cp-1 is being changed")), None);
     assert_eq!(held("3.6.8", OLD, None), None, "it lacks its files");
-    assert_eq!(held("3.6.11", NEW, None), None);
+    assert_eq!(held("3.6.18", NEW, None), None);
 }
 
 /// No member can go back from a later minor release of etcd, so none may get it needlessly.
@@ -82,7 +82,7 @@ fn an_upgrade_that_is_given_up_before_it_has_begun_changes_no_etcd() {
             "spec": {"version": "v1.36.8"},
             "status": {
                 "version": "v1.36.8",
-                "published": {"version": "v1.37.1", "etcdImageTag": "3.7.0-0"},
+                "published": {"version": "v1.37.1", "etcdImageTag": "3.7.5-0"},
                 "rollout": {"phase": "Rolling", "machine": "cp-1", "step": step},
             },
         }));
@@ -93,11 +93,11 @@ fn an_upgrade_that_is_given_up_before_it_has_begun_changes_no_etcd() {
         let status = json!({"ledger": ledger, "members": members});
         published_next(object, json!({"status": status}), BTreeMap::new())
     };
-    let (old, new) = (Some("3.6.11"), Some("3.7.0"));
-    let goes_back = "v1.36.8 with etcd 3.6.11-0";
+    let (old, new) = (Some("3.6.18"), Some("3.7.5"));
+    let goes_back = "v1.36.8 with etcd 3.6.18-0";
     assert_eq!(now([old, old], None), goes_back);
     assert_eq!(now([old, old], Some("Pull")), goes_back);
-    let stays = "v1.36.8 with etcd 3.7.0-0";
+    let stays = "v1.36.8 with etcd 3.7.5-0";
     assert_eq!(now([old, new], None), stays);
     // A member may start with it at any time.
     assert_eq!(now([old, None], None), stays);
@@ -129,16 +129,16 @@ fn no_minor_release_of_etcd_is_left_out_or_taken_back() {
     for (wanted, runs, why) in [
         ("3.6.11-0", ["3.7.0", "3.7.0"], "choose 3.7.x or later"),
         ("3.7.0-0", ["3.5.33", "3.6.11"], "choose 3.6.x first"),
-        ("3.7.0-0", ["3.6.8", "3.6.11"], "choose 3.6.11-0 first"),
+        ("3.7.0-0", ["3.6.8", "3.6.11"], "choose 3.6.18-0 first"),
     ] {
         let message = refused(Some(wanted), runs, None).unwrap_or_default();
         assert!(message.contains(why), "{message}");
         // The tag was accepted before, so it is not checked again.
         assert_eq!(refused(Some(wanted), runs, Some(wanted)), None);
     }
-    // Somebody takes the tag away. Then members get that of the Kubernetes release, 3.7.0-0.
+    // Somebody takes the tag away. Then members get that of the Kubernetes release, 3.7.5-0.
     let message = refused(None, ["3.6.8", "3.6.8"], Some("3.6.8-0")).unwrap_or_default();
-    assert!(message.contains("choose 3.6.11-0 first"), "{message}");
+    assert!(message.contains("choose 3.6.18-0 first"), "{message}");
     let before = Some("3.6.11-0");
     assert_eq!(refused(None, ["3.6.11", "3.6.11"], before), None);
 }
