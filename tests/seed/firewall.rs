@@ -294,7 +294,7 @@ fn pods_do_not_reach_the_metadata_service_and_their_server_does() -> Result<()> 
     ensure!(!line.contains('%') && line.matches('\'').count() == 2);
     server.run(&line.replace("\\n", "\n").replace("$$", "$"))?;
     ensure!(reaches(&pod, 80)? == [false; 2]);
-    ensure!(order(&["nonsense"])?.is_some_and(|failure| failure.contains("ip rule fails")));
+    ensure!(order(&["nonsense"])?.is_some_and(|failure| failure.contains("nonsense")));
     Ok(())
 }
 

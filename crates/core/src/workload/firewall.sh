@@ -28,7 +28,8 @@ admit() {
 
 # One transaction. It deletes no chain, because the kernel would then drop the packets that wait for a NetworkPolicy's verdict.
 ruleset() {
-    devices=$(ip -details -oneline link show type vxlan) && now=$(date +%s) || return
+    # By its path, because a BusyBox shell may prefer its own ip, which knows no VXLAN.
+    devices=$(/sbin/ip -details -oneline link show type vxlan) && now=$(date +%s) || return
     end=$(((now / renewal + 4) * renewal))
     echo "add table $table"
     echo "add chain $table input { type filter hook input priority -10; }"

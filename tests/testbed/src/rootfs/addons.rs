@@ -66,7 +66,7 @@ impl AddonImage {
             layers.insert("packet-filter".to_owned(), content::packet_filter(base)?);
             let tools = userland::layer(
                 base,
-                &["/usr/bin/busybox", "/usr/bin/ip", "/usr/sbin/bridge"],
+                &["/usr/bin/busybox", "/usr/sbin/ip", "/usr/sbin/bridge"],
                 &[],
             )?;
             let link =
