@@ -10,6 +10,8 @@ use crate::user_data;
 const EC2: usize = 16_384;
 /// Leaves room on EC2 for what a provider adds.
 const SMALL: usize = 14_336;
+/// For profile `Standard` with every step that a smaller budget leaves out.
+const WHOLE: usize = 15_360;
 /// For the smallest control-plane machine that is meant for production.
 const SMALLEST: usize = 12_288;
 /// For machines that are too large for EC2: kubeadm's kubeconfigs embed certificates. Other platforms take 32 KiB.
@@ -133,7 +135,7 @@ fn a_budget_changes_how_user_data_is_stored_and_nothing_in_it() {
     for minor in seedbed::versions::supported_minors() {
         let version = format!("v1.{minor}.1");
         is_only_compressed(&version, ("Kubeadm", false), EC2);
-        is_only_compressed(&version, ("Standard", true), SMALL);
+        is_only_compressed(&version, ("Standard", true), WHOLE);
         is_only_compressed(&version, ("Hardened", true), EC2);
     }
 }

@@ -3,14 +3,11 @@
 # shellcheck shell=sh disable=SC2086
 for to; do
     case $to in
-        *:*) if [ -e /proc/net/if_inet6 ]; then family=6; else continue; fi ;;
+        *:*) family=6; [ -e /proc/net/if_inet6 ] || continue ;;
         *) family=4 ;;
     esac
     # In this order, a failure never shuts the machine itself out.
     for rule in "3 nop" "1 to $to iif lo goto 3" "2 to $to ipproto tcp dport 80 prohibit"; do
-        error=$(ip -$family rule add protocol kernel pref $rule 2>&1) || case $error in
-            *exists*) ;;
-            *) echo "ip rule fails: $error" && exit 1 ;;
-        esac
+        ! ip -$family rule add protocol kernel pref $rule 2>&1 | grep -v exists || exit 1
     done
 done
