@@ -82,7 +82,7 @@ events! {
     /// The operator starts or has finished a change of etcd members.
     MembershipChanging = Normal "ChangingMembership" on "EtcdCluster"
     /// A change of etcd members is not safe yet. The note says why, and `seedbed explain` names the rule.
-    StepHeld = Warning "ChangingMembership" on "EtcdCluster"
+    StepHeld = Normal "ChangingMembership" on "EtcdCluster"
     /// A ControlPlane is gone and its keys are left in etcd. The note says how to delete them.
     KeyspaceOrphaned = Warning "Sharing" on "EtcdCluster"
     /// The operator deleted the keys of a deleted ControlPlane, after you confirmed it.
