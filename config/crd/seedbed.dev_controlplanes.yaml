@@ -376,18 +376,21 @@ spec:
                       rule: self.all(v, self.exists_one(w, w.mountPath == v.mountPath))
                 type: object
               backup:
-                description: Backups of stacked etcd, with the keys that make them usable. Default none.
+                description: "Backups of stacked etcd, with the keys that make them usable. Default with agents: hourly, on the machines."
                 properties:
                   after:
                     description: Take one more at this time, RFC 3339, or at once if it has passed and the newest backup is older. Default none.
                     format: date-time
                     maxLength: 40
                     type: string
+                  disabled:
+                    description: Take none, and upgrade without one.
+                    type: boolean
                   machines:
-                    description: "`{}`: every machine that runs etcd keeps them, in `/var/lib/seedbed/agent/backups`. Needs agents."
+                    description: "`{}`: every machine that runs etcd keeps them, in `/var/lib/seedbed/agent/backups`. The default. Needs agents."
                     type: object
                   recipients:
-                    description: "Who can decrypt the backups: public keys of age, as `age-keygen` prints them. Keep the identities outside the seed."
+                    description: "Who can decrypt the backups: public keys of age. Default: an identity in the seed, and the delivery's SSH key."
                     items:
                       maxLength: 2048
                       minLength: 1
@@ -485,11 +488,9 @@ spec:
                   volume:
                     description: "`{}`: the volume that the chart mounts into the operator, in the directory `<namespace>/<name>`."
                     type: object
-                required:
-                - recipients
                 type: object
                 x-kubernetes-validations:
-                - message: exactly one of machines, s3 and volume must be given; keep one
+                - message: only one of machines, s3 and volume may be given; keep one
                   rule: "[has(self.machines), has(self.s3), has(self.volume)].filter(given, given).size() <= 1"
               certificates:
                 description: "Certificates and keys. To use your own CAs, create the Secrets `<name>-ca`, `<name>-etcd`, `<name>-proxy` and\n`<name>-sa`, and list them in `provided`. Further CAs after the first certificate of a `tls.crt` are trusted, too."
@@ -757,7 +758,7 @@ spec:
                     minLength: 1
                     type: string
                     x-kubernetes-validations:
-                    - message: "imageTag must be a tag such as 3.7.0-0: at most 128 letters, digits, '_', '.' and '-', and optionally @sha256: and a digest"
+                    - message: "imageTag must be a tag such as 3.7.5-0: at most 128 letters, digits, '_', '.' and '-', and optionally @sha256: and a digest"
                       rule: self.matches('^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}(@sha256:[0-9a-f]{64})?$')
                 type: object
               encryption:
@@ -1004,7 +1005,7 @@ spec:
                     minLength: 1
                     type: string
                     x-kubernetes-validations:
-                    - message: "imageTag must be a tag such as 3.7.0-0: at most 128 letters, digits, '_', '.' and '-', and optionally @sha256: and a digest"
+                    - message: "imageTag must be a tag such as 3.7.5-0: at most 128 letters, digits, '_', '.' and '-', and optionally @sha256: and a digest"
                       rule: self.matches('^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}(@sha256:[0-9a-f]{64})?$')
                   nodeLoss:
                     description: "Stacked: when and how to remove a lost member."
@@ -1424,7 +1425,7 @@ spec:
                             - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
                               rule: self.matches('^https://[!-~]+$')
                           version:
-                            description: "The release that agents keep installed, such as `2.3.4`. Default: the program is installed once, and never changed."
+                            description: "The release that agents keep installed, such as `2.3.9`. Default: the program is installed once, and never changed."
                             maxLength: 32
                             minLength: 1
                             type: string
@@ -1452,7 +1453,7 @@ spec:
                             - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
                               rule: self.matches('^https://[!-~]+$')
                           version:
-                            description: "The release that agents keep installed, such as `2.3.4`. Default: the program is installed once, and never changed."
+                            description: "The release that agents keep installed, such as `2.3.9`. Default: the program is installed once, and never changed."
                             maxLength: 32
                             minLength: 1
                             type: string
@@ -1480,7 +1481,7 @@ spec:
                             - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
                               rule: self.matches('^https://[!-~]+$')
                           version:
-                            description: "The release that agents keep installed, such as `2.3.4`. Default: the program is installed once, and never changed."
+                            description: "The release that agents keep installed, such as `2.3.9`. Default: the program is installed once, and never changed."
                             maxLength: 32
                             minLength: 1
                             type: string
@@ -2232,10 +2233,7 @@ spec:
               rule: (has(self.etcd) && has(self.etcd.clusterRef)) || !((has(self.apiServer) && has(self.apiServer.extraArgs) && self.apiServer.extraArgs.exists(a, a.name in ['etcd-prefix', 'etcd_prefix'] && a.value != '/registry')) || (has(oldSelf.apiServer) && has(oldSelf.apiServer.extraArgs) && oldSelf.apiServer.extraArgs.exists(a, a.name in ['etcd-prefix', 'etcd_prefix'] && a.value != '/registry'))) || (has(self.apiServer) && has(self.apiServer.extraArgs) && has(oldSelf.apiServer) && has(oldSelf.apiServer.extraArgs) && self.apiServer.extraArgs.map(a, a.name in ['etcd-prefix', 'etcd_prefix'], a.value) == oldSelf.apiServer.extraArgs.map(a, a.name in ['etcd-prefix', 'etcd_prefix'], a.value))
             - fieldPath: .backup
               message: backup is only for stacked etcd; remove it, and back up etcd where it runs, for example with spec.backup of its EtcdCluster
-              rule: "!has(self.backup) || !has(self.etcd) || (!has(self.etcd.external) && !has(self.etcd.clusterRef))"
-            - fieldPath: .backup
-              message: exactly one of machines, s3 and volume must be given; keep one
-              rule: "!has(self.backup) || has(self.preset) || has(self.backup.machines) || has(self.backup.s3) || has(self.backup.volume)"
+              rule: "!has(self.backup) || (has(self.backup.disabled) && self.backup.disabled) || !has(self.etcd) || (!has(self.etcd.external) && !has(self.etcd.clusterRef))"
             - message: agent.port cannot be changed while the preset enables agents, because they stay at the old one; restore it
               rule: "!(has(self.preset) && (has(self.agent) && has(self.agent.enabled) ? self.agent.enabled : has(self.preset)) && (has(oldSelf.agent) && has(oldSelf.agent.enabled) ? oldSelf.agent.enabled : has(oldSelf.preset))) || (has(self.agent) && has(self.agent.port) ? self.agent.port : 10270) == (has(oldSelf.agent) && has(oldSelf.agent.port) ? oldSelf.agent.port : 10270)"
             - fieldPath: .rollout.strategy
@@ -2284,8 +2282,43 @@ spec:
                 maxLength: 32
                 type: string
               backup:
-                description: What the store of `spec.backup` holds.
+                description: What the store of the backups holds.
                 properties:
+                  available:
+                    description: The newest backups, which an EtcdRestore can name. The newest comes first.
+                    items:
+                      description: A complete backup.
+                      properties:
+                        cause:
+                          description: Why it was taken.
+                          enum:
+                          - Schedule
+                          - Request
+                          - Upgrade
+                          - Restore
+                          type: string
+                        name:
+                          description: Its name.
+                          maxLength: 64
+                          type: string
+                        revision:
+                          description: It has everything up to this revision of etcd.
+                          format: int64
+                          type: integer
+                        time:
+                          description: When it was taken, RFC 3339.
+                          format: date-time
+                          maxLength: 40
+                          type: string
+                      required:
+                      - cause
+                      - name
+                      - revision
+                      - time
+                      type: object
+                    maxItems: 64
+                    type: array
+                    x-kubernetes-list-type: atomic
                   beforeUpgrade:
                     description: The minor version for whose upgrade a backup has been taken, such as `v1.37`, while that upgrade is under way.
                     maxLength: 64
@@ -2315,6 +2348,9 @@ spec:
                     description: "With `machines`: which of them lack the newest backup, and why."
                     maxLength: 4096
                     type: string
+                  needsSeed:
+                    description: True if only an identity in the seed opens the newest backup. Set `recipients` to survive the loss of the seed.
+                    type: boolean
                   next:
                     description: When the next one is due, RFC 3339.
                     format: date-time
@@ -2499,6 +2535,10 @@ spec:
               etcdCluster:
                 description: Name of the EtcdCluster.
                 maxLength: 253
+                type: string
+              etcdClusterID:
+                description: ID of the etcd cluster that has got kubeadm's objects. They are applied again after a restore.
+                maxLength: 16
                 type: string
               etcdMembers:
                 description: "Healthy voters and members, for the printer column: `3/3`."

@@ -72,10 +72,10 @@ spec:
                 description: Where the data comes from. Set exactly one.
                 properties:
                   backup:
-                    description: A backup in the store of the cluster's `spec.backup`.
+                    description: One of the cluster's backups.
                     properties:
                       identitySecretName:
-                        description: Secret with an age identity under the key `identity`. If the EtcdRestore owns it, it is deleted at the end.
+                        description: "Secret with an age identity under the key `identity`. If the EtcdRestore owns it, it is deleted at the end. Default: the\nseed's own identity, which opens the backups of a cluster without `backup.recipients`."
                         maxLength: 253
                         minLength: 1
                         type: string
@@ -83,16 +83,24 @@ spec:
                         - message: "identitySecretName must be the name of an object in the same namespace: lower-case letters, digits, '-' and '.'"
                           rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
                       name:
-                        description: A name from `seedbed backup list`, or `latest`.
+                        description: A name from `status.backup.available` of the cluster, or `latest`.
                         maxLength: 128
                         minLength: 1
                         type: string
                     required:
-                    - identitySecretName
                     - name
                     type: object
                   survivors:
-                    description: The surviving member with the newest data. Only for a cluster without a quorum.
+                    description: "The newest data that has survived: that of a member, or the newest backup if that has more. Only without a quorum."
+                    properties:
+                      identitySecretName:
+                        description: As `backup.identitySecretName`, in case a backup is newer than every member.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                        x-kubernetes-validations:
+                        - message: "identitySecretName must be the name of an object in the same namespace: lower-case letters, digits, '-' and '.'"
+                          rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
                     type: object
                 type: object
                 x-kubernetes-validations:
@@ -161,13 +169,14 @@ spec:
                 format: int64
                 type: integer
               phase:
-                description: "Planning, Blocked, AwaitingApproval: nothing has changed. Preparing: approved, and the data is being checked and\nstaged. Replacing: old members stop, and the new one starts. Completed: it runs, and the other machines join it."
+                description: "Planning, Blocked, AwaitingApproval: nothing has changed. Preparing: approved, and the data is being checked and\nstaged. Replacing: old members stop, and the new one starts. Recovering: it runs, the other machines join it, and\nthe spec is applied again. Completed: the cluster is back."
                 enum:
                 - Planning
                 - Blocked
                 - AwaitingApproval
                 - Preparing
                 - Replacing
+                - Recovering
                 - Completed
                 - null
                 type: string
@@ -176,6 +185,10 @@ spec:
                 properties:
                   expectedLoss:
                     description: Which writes are lost.
+                    maxLength: 1024
+                    type: string
+                  expectedOutage:
+                    description: What stops working meanwhile.
                     maxLength: 1024
                     type: string
                   hash:
@@ -241,6 +254,48 @@ spec:
                 - oldClusterID
                 - revision
                 - source
+                type: object
+              recovery:
+                description: What the restore still looks after once the new cluster runs.
+                properties:
+                  kubeletFailure:
+                    description: Why the first of them has not.
+                    maxLength: 4096
+                    type: string
+                  notes:
+                    description: The entries of `toDo` that Seedbed cannot tell to be done.
+                    items:
+                      maxLength: 8192
+                      minLength: 1
+                      type: string
+                    maxItems: 8
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  oldDataOn:
+                    description: Machines that keep the data from before the restore, until the annotation `seedbed.dev/delete-old-data` is `true`.
+                    items:
+                      maxLength: 63
+                      minLength: 1
+                      type: string
+                    maxItems: 128
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  pendingKubelets:
+                    description: "Machines whose kubelets have yet to restart. Absent: none has been asked yet."
+                    items:
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                    maxItems: 5000
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  since:
+                    description: When the new cluster has first answered, RFC 3339.
+                    format: date-time
+                    maxLength: 40
+                    type: string
+                required:
+                - since
                 type: object
               toDo:
                 description: What is left for you to do.

@@ -380,7 +380,7 @@ spec:
                             - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
                               rule: self.matches('^https://[!-~]+$')
                           version:
-                            description: "The release that agents keep installed, such as `2.3.4`. Default: the program is installed once, and never changed."
+                            description: "The release that agents keep installed, such as `2.3.9`. Default: the program is installed once, and never changed."
                             maxLength: 32
                             minLength: 1
                             type: string
@@ -408,7 +408,7 @@ spec:
                             - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
                               rule: self.matches('^https://[!-~]+$')
                           version:
-                            description: "The release that agents keep installed, such as `2.3.4`. Default: the program is installed once, and never changed."
+                            description: "The release that agents keep installed, such as `2.3.9`. Default: the program is installed once, and never changed."
                             maxLength: 32
                             minLength: 1
                             type: string
@@ -436,7 +436,7 @@ spec:
                             - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
                               rule: self.matches('^https://[!-~]+$')
                           version:
-                            description: "The release that agents keep installed, such as `2.3.4`. Default: the program is installed once, and never changed."
+                            description: "The release that agents keep installed, such as `2.3.9`. Default: the program is installed once, and never changed."
                             maxLength: 32
                             minLength: 1
                             type: string

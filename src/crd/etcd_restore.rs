@@ -158,7 +158,7 @@ pub struct RestoreRecovery {
     pub since: String,
     /// Machines whose kubelets have yet to restart. Absent: none has been asked yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(inner(length(min = 1, max = 253)))]
+    #[schemars(length(max = RestoreRecovery::MAX_PENDING), inner(length(min = 1, max = 253)))]
     pub pending_kubelets: Option<Vec<String>>,
     /// Why the first of them has not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -172,6 +172,11 @@ pub struct RestoreRecovery {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8), inner(length(min = 1, max = 8192)))]
     pub notes: Vec<String>,
+}
+
+impl RestoreRecovery {
+    /// Most kubelets whose restart is tried again: as many Nodes as Kubernetes supports.
+    pub const MAX_PENDING: usize = 5000;
 }
 
 impl AsRef<[Condition]> for EtcdRestoreStatus {

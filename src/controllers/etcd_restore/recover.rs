@@ -91,7 +91,8 @@ async fn bring_back(
         recovery.kubelet_failure = left.pending.first_key_value().map(|(machine, why)| {
             untrusted(&format!("{machine}: {why}"), Bound::RowMessage.limit())
         });
-        let pending = left.pending.into_keys().collect();
+        let machines = left.pending.into_keys();
+        let pending = machines.take(RestoreRecovery::MAX_PENDING).collect();
         if recovery.pending_kubelets.replace(pending).is_none() {
             let note = recovery::note_without_agents(&left.without_agents);
             recovery.notes.extend(note);

@@ -88,18 +88,21 @@ spec:
                   message: port cannot be changed while agents are enabled, because they stay at the old one; restore it, or turn enabled off, turn it on with the new port, and reimage the machines
                   rule: "!(has(self.enabled) && self.enabled && has(oldSelf.enabled) && oldSelf.enabled) || (has(self.port) ? self.port : 10270) == (has(oldSelf.port) ? oldSelf.port : 10270)"
               backup:
-                description: Backups, with the keys that make them usable. Default none.
+                description: "Backups, with the keys that make them usable. Default with agents: hourly, on the machines."
                 properties:
                   after:
                     description: Take one more at this time, RFC 3339, or at once if it has passed and the newest backup is older. Default none.
                     format: date-time
                     maxLength: 40
                     type: string
+                  disabled:
+                    description: Take none, and upgrade without one.
+                    type: boolean
                   machines:
-                    description: "`{}`: every machine that runs etcd keeps them, in `/var/lib/seedbed/agent/backups`. Needs agents."
+                    description: "`{}`: every machine that runs etcd keeps them, in `/var/lib/seedbed/agent/backups`. The default. Needs agents."
                     type: object
                   recipients:
-                    description: "Who can decrypt the backups: public keys of age, as `age-keygen` prints them. Keep the identities outside the seed."
+                    description: "Who can decrypt the backups: public keys of age. Default: an identity in the seed, and the delivery's SSH key."
                     items:
                       maxLength: 2048
                       minLength: 1
@@ -197,11 +200,9 @@ spec:
                   volume:
                     description: "`{}`: the volume that the chart mounts into the operator, in the directory `<namespace>/<name>`."
                     type: object
-                required:
-                - recipients
                 type: object
                 x-kubernetes-validations:
-                - message: exactly one of machines, s3 and volume must be given; keep one
+                - message: only one of machines, s3 and volume may be given; keep one
                   rule: "[has(self.machines), has(self.s3), has(self.volume)].filter(given, given).size() <= 1"
               certificates:
                 description: Certificates and keys.
@@ -422,7 +423,7 @@ spec:
                 minLength: 1
                 type: string
                 x-kubernetes-validations:
-                - message: "imageTag must be a tag such as 3.7.0-0: at most 128 letters, digits, '_', '.' and '-', and optionally @sha256: and a digest"
+                - message: "imageTag must be a tag such as 3.7.5-0: at most 128 letters, digits, '_', '.' and '-', and optionally @sha256: and a digest"
                   rule: self.matches('^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}(@sha256:[0-9a-f]{64})?$')
               kubelet:
                 description: Kubelets of the machines.
@@ -605,7 +606,7 @@ spec:
                             - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
                               rule: self.matches('^https://[!-~]+$')
                           version:
-                            description: "The release that agents keep installed, such as `2.3.4`. Default: the program is installed once, and never changed."
+                            description: "The release that agents keep installed, such as `2.3.9`. Default: the program is installed once, and never changed."
                             maxLength: 32
                             minLength: 1
                             type: string
@@ -633,7 +634,7 @@ spec:
                             - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
                               rule: self.matches('^https://[!-~]+$')
                           version:
-                            description: "The release that agents keep installed, such as `2.3.4`. Default: the program is installed once, and never changed."
+                            description: "The release that agents keep installed, such as `2.3.9`. Default: the program is installed once, and never changed."
                             maxLength: 32
                             minLength: 1
                             type: string
@@ -661,7 +662,7 @@ spec:
                             - message: template must be a URL such as https://mirror.example.net/{version}/{architecture}/kubelet
                               rule: self.matches('^https://[!-~]+$')
                           version:
-                            description: "The release that agents keep installed, such as `2.3.4`. Default: the program is installed once, and never changed."
+                            description: "The release that agents keep installed, such as `2.3.9`. Default: the program is installed once, and never changed."
                             maxLength: 32
                             minLength: 1
                             type: string
@@ -1160,12 +1161,12 @@ spec:
                 - message: "size must be 1, 3, 5 or 7: an even number of etcd members survives no more failures than one member less"
                   rule: self in [1, 3, 5, 7]
               version:
-                description: etcd version such as `3.7.0`; the image tag follows from it.
+                description: etcd version such as `3.7.5`; the image tag follows from it.
                 maxLength: 32
                 minLength: 1
                 type: string
                 x-kubernetes-validations:
-                - message: version must be an exact etcd release of 3.6 or later such as 3.7.0
+                - message: version must be an exact etcd release of 3.6 or later such as 3.7.5
                   rule: self.matches('^3\\.[5-9]\\.(0|[1-9][0-9]{0,2})$')
             required:
             - machines
@@ -1176,9 +1177,6 @@ spec:
             - fieldPath: .size
               message: size must not exceed the number of machines; add machines or lower size
               rule: self.size <= self.machines.size()
-            - fieldPath: .backup
-              message: exactly one of machines, s3 and volume must be given; keep one
-              rule: "!has(self.backup) || has(self.backup.machines) || has(self.backup.s3) || has(self.backup.volume)"
             - message: "dataDir cannot be changed once the object exists; restore the old value. Only a new, empty cluster can differ: give it another name and other machines"
               rule: "has(self.dataDir) ? (has(oldSelf.dataDir) ? self.dataDir == oldSelf.dataDir : self.dataDir == '/var/lib/etcd') : !(has(oldSelf.dataDir)) || oldSelf.dataDir == '/var/lib/etcd'"
             - message: "certificates.keyAlgorithm cannot be changed once the object exists; restore the old value. Only a new, empty cluster can differ: give it another name and other machines"
@@ -1232,8 +1230,43 @@ spec:
                 - requested
                 type: object
               backup:
-                description: What the store of `spec.backup` holds.
+                description: What the store of the backups holds.
                 properties:
+                  available:
+                    description: The newest backups, which an EtcdRestore can name. The newest comes first.
+                    items:
+                      description: A complete backup.
+                      properties:
+                        cause:
+                          description: Why it was taken.
+                          enum:
+                          - Schedule
+                          - Request
+                          - Upgrade
+                          - Restore
+                          type: string
+                        name:
+                          description: Its name.
+                          maxLength: 64
+                          type: string
+                        revision:
+                          description: It has everything up to this revision of etcd.
+                          format: int64
+                          type: integer
+                        time:
+                          description: When it was taken, RFC 3339.
+                          format: date-time
+                          maxLength: 40
+                          type: string
+                      required:
+                      - cause
+                      - name
+                      - revision
+                      - time
+                      type: object
+                    maxItems: 64
+                    type: array
+                    x-kubernetes-list-type: atomic
                   beforeUpgrade:
                     description: The minor version for whose upgrade a backup has been taken, such as `v1.37`, while that upgrade is under way.
                     maxLength: 64
@@ -1263,6 +1296,9 @@ spec:
                     description: "With `machines`: which of them lack the newest backup, and why."
                     maxLength: 4096
                     type: string
+                  needsSeed:
+                    description: True if only an identity in the seed opens the newest backup. Set `recipients` to survive the loss of the seed.
+                    type: boolean
                   next:
                     description: When the next one is due, RFC 3339.
                     format: date-time
