@@ -26,6 +26,8 @@ fn rendered(folder: &Path, machine_config: &str) -> Result<Vec<u8>> {
          failSwapOn: false}}}}\n  machineConfig:\n{machine_config}"
     );
     let manifest = std::fs::read_to_string(example)?.replacen("spec:\n", &extra, 1);
+    let release = testbed::Component::Kubernetes.version()?;
+    let manifest = manifest.replace("version: v1.37.1", &format!("version: v{release}"));
     let file = folder.join("manifest.yaml");
     std::fs::write(&file, manifest)?;
     let mut render = Command::new(env!("CARGO_BIN_EXE_seedbed"));

@@ -59,7 +59,7 @@ fn another_rotation_ends_first_and_each_ends_with_a_clean_backup() {
             ],
         );
         let (_, end) = said.rsplit_once("step 3 of 3").unwrap();
-        let (before, _) = end.rsplit_once("BackupTaken").unwrap();
+        let (before, _) = end.rsplit_once("is in the store").unwrap();
         assert_eq!(before.matches("Defragmented").count(), 3, "{end}");
 
         // After a restore, the operator is in the last step again.

@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 /// The default Kubernetes release: the one that the testbed runs.
-pub const VERSION: &str = "v1.37.4";
+pub const VERSION: &str = "v1.37.1";
 
 /// A ControlPlane of one machine.
 pub fn control_plane<T: DeserializeOwned>(differs: Value) -> T {
@@ -43,7 +43,7 @@ pub fn three_machines<T: DeserializeOwned>(differs: Value) -> T {
 /// An EtcdCluster on a machine of its own.
 pub fn etcd_cluster<T: DeserializeOwned>(differs: Value) -> T {
     let spec = json!({
-        "version": "3.7.5",
+        "version": "3.7.0",
         "size": 1,
         "machines": [{"name": "etcd-1", "address": "198.18.0.41"}],
     });

@@ -9,10 +9,9 @@ use testbed::machine::Machine;
 
 use crate::cluster::soon;
 use crate::kubelet::CALL;
-use crate::minimal::VERSION;
 use crate::rescue;
 use crate::site::{CONTROL_PLANE, Site};
-use crate::stage::tell;
+use crate::stage::{tell, version};
 use crate::workloads::{members, without_failed_calls};
 
 /// One visit gives a server its new kubelet and its new static pods.
@@ -45,7 +44,7 @@ pub fn minor_upgrade(site: &Site) -> Result<()> {
     let events = site.run(
         "kubectl -n clusters get events --field-selector reason=FilesReplaced -o custom-columns=:message",
     )?;
-    let parts = ["etcd.yaml", "kube-apiserver.yaml", VERSION];
+    let parts = ["etcd.yaml", "kube-apiserver.yaml", &version()?];
     let has_all = |visit: &&str| parts.iter().all(|part| visit.contains(part));
     ensure!(events.lines().filter(has_all).count() == 3, "{events}");
     Ok(())
@@ -53,7 +52,7 @@ pub fn minor_upgrade(site: &Site) -> Result<()> {
 
 /// The manifest and the state directory are from before the upgrade.
 pub fn restore_with_old_files(site: &Site) -> Result<()> {
-    if site.get(CONTROL_PLANE)?["spec"]["version"] != VERSION {
+    if site.get(CONTROL_PLANE)?["spec"]["version"] != version()? {
         upgrade(site)?;
     }
     let older = json!({"spec": {"version": format!("v{PREVIOUS_RELEASE}")}});
@@ -64,7 +63,7 @@ pub fn restore_with_old_files(site: &Site) -> Result<()> {
     tell("aged", &site.run(restore)?);
     rescue::turn_on_together(lost)?;
     rescue::serves_again(site, "seedbed status -f older.yaml")?;
-    site.awaits_release(VERSION)
+    site.awaits_release(&version()?)
 }
 
 /// With kubectl. The servers download their kubelets, and the worker takes its own from an image.
@@ -76,8 +75,8 @@ fn upgrade(site: &Site) -> Result<()> {
         &["NodePool"],
         &json!({"kubelet": {"source": images::kubelet::source()}}),
     )?;
-    site.edit(&["ControlPlane"], &json!({"version": VERSION}))?;
-    site.awaits_release(VERSION)
+    site.edit(&["ControlPlane"], &json!({"version": version()?}))?;
+    site.awaits_release(&version()?)
 }
 
 /// A field of the status of each container in the pods of `kube-system` with this label.

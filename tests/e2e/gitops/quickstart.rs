@@ -33,12 +33,13 @@ fn blocks(page: &str) -> Result<Vec<Block>> {
     fenced.map(block).collect()
 }
 
-/// Runs the block of a page that has these words.
+/// Runs the block of a page that has these words, and answers a question with the cluster's name.
 fn run_block(site: &Site, page: &str, words: &str) -> Result<()> {
     let mut all = blocks(page)?.into_iter();
     let block = all.find(|block| block.text.contains(words));
     let block = block.with_context(|| format!("{page}.md has no block with {words}"))?;
-    tell(page, &site.run(&format!("set -e\n{}", block.text))?);
+    let script = format!("set -e; echo prod | (\n{}\n)", block.text);
+    tell(page, &site.run(&script)?);
     Ok(())
 }
 

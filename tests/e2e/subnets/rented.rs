@@ -2,6 +2,7 @@
 //! not. The jump host is the provider's router.
 
 use anyhow::{Context, Result, ensure};
+use serde_json::json;
 use testbed::servers::Servers;
 use testbed::{netns, progress};
 
@@ -51,9 +52,9 @@ pub fn only_public_addresses(site: &Site) -> Result<()> {
     tell("rented", &of_init);
     let refusal = site.fails(&format!("{UP} --check"))?;
     ensure!(of_init.contains("allowPublicAddresses") && refusal.contains("allowPublicAddresses"));
-    site.run(
-        r"sed -i 's/^  addons:/  firewall: {allowPublicAddresses: true, allowAnyVXLANSource: true}\n&/' cluster.yaml",
-    )?;
+    let firewall = json!({"allowPublicAddresses": true, "allowAnyVXLANSource": true});
+    let patch = json!({"spec": {"firewall": firewall}});
+    site.write_manifest("cluster.yaml", &[("ControlPlane", &patch)])?;
     let of_up = site.run(&format!("{UP} --check"))?;
     let rules = |said: &str, firewall: &str| {
         let mut lines = said

@@ -325,7 +325,7 @@ pub const CASES: &[Case] = &[
     case("etcdc", "create", "an even size", r#"{"spec.size": 4}"#, "spec.size & size must be 1, 3, 5 or 7"),
     case("etcdc", "scale", "to two", "2", "spec.size & size must be 1, 3, 5 or 7"),
     case("etcdc", "scale", "above the inventory", "7", "spec.size & must not exceed the number of machines"),
-    case("etcdc", "create", "a version with v", r#"{"spec.version": "v3.7.0"}"#, "spec.version & such as 3.7.0"),
+    case("etcdc", "create", "a version with v", r#"{"spec.version": "v3.7.0"}"#, "spec.version & such as 3.7.5"),
     case("etcdc", "create", "an old version", r#"{"spec.version": "3.4.1"}"#, "spec.version & 3.6 or later"),
     case("etcdc", "create", "an address twice", r#"{"spec.machines.0.address": "198.18.0.12"}"#, "spec.machines & address must differ"),
     case("etcdc", "create", "machines of both families", r#"{"spec.machines.2.address": "2001:db8::1"}"#, "spec.machines & IPv4 for all machines, or IPv6 for all"),

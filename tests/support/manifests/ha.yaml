@@ -6,7 +6,7 @@ metadata:
   name: prod
   namespace: clusters
 spec:
-  version: v1.37.4
+  version: v1.37.1
   # What clients connect to: a load balancer, a virtual IP or a DNS name in front of all machines.
   endpoint:
     host: api.prod.example.net

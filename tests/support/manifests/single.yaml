@@ -5,7 +5,7 @@ metadata:
   name: lab
   namespace: clusters
 spec:
-  version: v1.37.4
+  version: v1.37.1
   replicas: 1
   machines:
   - name: lab-1

@@ -267,7 +267,7 @@ mod tests {
             "\n  v1.36.8 with etcd 3.6.18-0, with kubelets of v1.33 or later\n",
             "\n  v1.37.1 with etcd 3.7.5-0, with kubelets of v1.34 or later\n  no way back: for etcd, ",
             "\n  registry.k8s.io/kube-apiserver:v1.36.8\n",
-            "\n  registry.k8s.io/etcd:3.6.18-0\n",
+            "\n  registry.k8s.io/etcd:3.7.5-0\n",
             "\n  https://dl.k8s.io/release/v1.37.1/bin/linux/{architecture}/kubelet\n",
         ] {
             assert!(text.contains(line), "{text}");

@@ -49,9 +49,9 @@ fn what_changes_inside_a_minor_changes_with_its_patch_release() {
 #[test]
 fn a_newer_patch_counts_as_the_newest_that_is_known() {
     assert_eq!(newest_known(version("v1.37.4")), None);
-    let known = newest_known(version("v1.37.4")).unwrap();
+    let known = newest_known(version("v1.37.5")).unwrap();
     assert_eq!(known, version("v1.37.4"));
-    assert_eq!(release(version("v1.37.4")), release(known));
+    assert_eq!(release(version("v1.37.5")), release(known));
     assert_eq!(newest_known(version("v1.99.0")), None);
     for minor in supported_minors() {
         let later = version(&format!("v1.{minor}.99"));

@@ -54,7 +54,7 @@ fn defaults_are_those_of_the_api_and_are_listed() {
     assert_eq!(cp.service_cidrs[0].to_string(), "10.96.0.0/12");
     assert!(cp.pod_cidrs.is_empty());
     let members = cp.etcd.stacked().expect("it is stacked");
-    assert_eq!(members.image, "registry.k8s.io/etcd:3.7.0-0");
+    assert_eq!(members.image, "registry.k8s.io/etcd:3.7.5-0");
     assert_eq!(cp.certificates_dir, "/etc/kubernetes/pki");
     assert_eq!(cp.ca_keys_on_nodes, CaKeyPlacement::ClusterCa);
     assert_eq!(cp.leaf_validity, Duration::from_secs(8760 * 3600));
@@ -77,7 +77,7 @@ fn defaults_are_those_of_the_api_and_are_listed() {
             "endpoint.port=6443",
             "etcd.dataDir=/var/lib/etcd",
             "etcd.imageRepository=registry.k8s.io",
-            "etcd.imageTag=3.7.0-0",
+            "etcd.imageTag=3.7.5-0",
             "imageRepository=registry.k8s.io",
             "kubeProxy.disabled=false",
             "machineConfig.format=CloudConfig",

@@ -23,7 +23,7 @@ fn object(status: Value) -> crd::ControlPlane {
 }
 
 fn status(runs: &str, published: &str) -> Value {
-    json!({"version": runs, "published": {"version": published, "etcdImageTag": "3.6.11-0"}})
+    json!({"version": runs, "published": {"version": published, "etcdImageTag": "3.6.18-0"}})
 }
 
 #[test]
@@ -272,7 +272,7 @@ fn a_lost_record_is_in_the_machine_configs() {
         let ledger = json!({"founding": {"token": "t", "members": []}, "slots": slots});
         let member = json!({"name": "cp-1", "version": etcd_runs});
         let status = json!({"ledger": ledger, "members": [member]});
-        let etcd = json!({"spec": {"version": "3.6.11"}, "status": status});
+        let etcd = json!({"spec": {"version": "3.6.18"}, "status": status});
         let secrets = [
             config("prod-cp-1", "v1.36.8"),
             config("prod-cp-2", "v1.35.12"),
@@ -280,18 +280,18 @@ fn a_lost_record_is_in_the_machine_configs() {
         ];
         published_next(object, etcd, secrets.into())
     };
-    let same = "3.6.11";
+    let same = "3.6.18";
     let lost = now(Value::Null, true, same);
-    assert_eq!(lost, "v1.35.12 with etcd 3.6.11-0");
+    assert_eq!(lost, "v1.35.12 with etcd 3.6.18-0");
     let known = || status("v1.36.8", "v1.36.8");
-    assert_eq!(now(known(), true, same), "v1.36.8 with etcd 3.6.11-0");
+    assert_eq!(now(known(), true, same), "v1.36.8 with etcd 3.6.18-0");
     // Members run a later release than an older backup knows.
-    let later = now(known(), true, "3.7.1");
-    assert_eq!(later, "v1.36.8 with etcd 3.7.1-0");
+    let later = now(known(), true, "3.7.6");
+    assert_eq!(later, "v1.36.8 with etcd 3.7.6-0");
     // No machine has booted: it may boot with any release.
     let published = json!({"published": {"version": "v1.36.8"}});
     let first = now(published, false, same);
-    assert_eq!(first, "v1.37.1 with etcd 3.7.0-0");
+    assert_eq!(first, "v1.37.1 with etcd 3.7.5-0");
 }
 
 #[test]

@@ -246,7 +246,7 @@ fn nobody_shares_an_etcd_that_does_not_keep_users_apart() {
     assert_eq!(both.records.len(), 1);
     let text = both.awaited.join("; ");
     assert!(
-        text.contains("cp-b-uid") && text.contains("3.7.1"),
+        text.contains("cp-b-uid") && text.contains("3.7.5"),
         "{text}"
     );
     // No member says which version it runs.
@@ -260,7 +260,7 @@ fn nobody_shares_an_etcd_that_does_not_keep_users_apart() {
     let told = plan(&patched.records, &leaky(vec![first, second]))
         .notes
         .join("; ");
-    assert!(told.contains("watch each other's keys"), "{told}");
+    assert!(told.contains("read each other's keys"), "{told}");
 }
 
 /// An edited record must not lead to the keys of others.

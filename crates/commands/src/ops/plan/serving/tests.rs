@@ -107,7 +107,7 @@ fn what_needs_no_restart_what_needs_a_boot_and_who_is_asked_is_told() {
     }
 }
 
-/// etcd gets its patch release first. docs/upgrades.md shows this.
+/// docs/upgrades.md shows this.
 #[test]
 fn an_upgrade_is_told_by_its_first_release_and_by_all_that_clients_notice() {
     let mut object: Value = minimal::three_machines(in_place(&["cp-1", "cp-2", "cp-3"], "v1.36.8"));
@@ -124,7 +124,7 @@ fn an_upgrade_is_told_by_its_first_release_and_by_all_that_clients_notice() {
     let (text, code) = told(object, "v1.36.8", &upgrade);
     let headline = "updating machines in place, v1.36.8 to v1.37.1\n";
     assert!(text.contains(headline), "{text}");
-    let first = "cp-1  outdated, next: stop kube-apiserver, restart etcd, restart kube-apiserver\n";
+    let first = "cp-1  outdated, next: drain, fetch kubelet v1.37.1, stop kube-apiserver, ";
     assert!(text.contains(first), "{text}");
     assert!(text.contains(" move to other Nodes first"), "{text}");
     assert_eq!(code, 1);

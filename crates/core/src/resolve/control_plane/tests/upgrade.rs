@@ -20,8 +20,8 @@ fn machines_get_one_minor_release_after_another() {
         "kube-apiserver:v1.35.12",
         "kube-apiserver:v1.36.8",
         "kube-apiserver:v1.37.1",
-        "etcd:3.6.11-0",
-        "etcd:3.7.0-0",
+        "etcd:3.6.18-0",
+        "etcd:3.7.5-0",
     ] {
         let image = format!("registry.k8s.io/{image}");
         assert!(images.contains(&image), "{image} is not in {images:?}");
