@@ -1,13 +1,13 @@
-//! A released preset never changes, or running clusters would. No `UPDATE` writes `tests/golden/presets/`: add a preset instead.
+//! Running clusters get every change of a released preset. So no `UPDATE` writes `tests/golden/presets/`: edit it only for a fix.
 
 use std::path::Path;
 use std::process::Command;
 
 use serde_json::Value;
 
-/// Each folder has a manifest, and what `seedbed render` has made of its objects in the release of that preset.
+/// Each folder has a manifest, and what `seedbed render` makes of its objects.
 #[test]
-fn each_preset_supplies_what_it_did_at_its_release() {
+fn no_preset_changes_unnoticed() {
     let presets = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/presets");
     let read = |path: &Path| {
         serde_saphyr::from_str::<Value>(&std::fs::read_to_string(path).unwrap()).unwrap()

@@ -10,7 +10,7 @@ spec:
     name: network
   - builtin:
       name: network-policies
-      version: v1.1.3
+      version: v1.2.0
     name: policies
   - builtin:
       name: metrics-server
@@ -19,7 +19,6 @@ spec:
   agent:
     enabled: true
   backup:
-    machines: {}
     recipients:
     - age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p
   encryption:

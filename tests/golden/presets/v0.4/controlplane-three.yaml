@@ -10,7 +10,7 @@ spec:
     name: network
   - builtin:
       name: network-policies
-      version: v1.1.3
+      version: v1.2.0
     name: policies
   - builtin:
       name: metrics-server
