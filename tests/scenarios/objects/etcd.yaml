@@ -4,7 +4,7 @@ apiVersion: seedbed.dev/v1alpha1
 metadata: {name: state}
 spec:
   # Earlier patch releases do not keep users apart, so control planes could not share it.
-  version: 3.7.1
+  version: 3.7.5
   size: 3
   machines:
   - {name: e-1, address: 198.18.1.11, failureDomain: a}
