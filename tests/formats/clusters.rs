@@ -14,6 +14,7 @@ use k8s_openapi::api::events::v1::Event;
 use kube::api::ListParams;
 use seedbed::machine::MachineReport;
 use seedbed::tokens::{PoolTokens, Token};
+use seedbed::versions::fixed_etcd;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use testbed::stage::condition_of;
@@ -27,6 +28,8 @@ use crate::{PROGRAM, formats};
 
 /// How long the operator goes on once it has reconciled everything. What is unsettled has its next turn within this time.
 const AFTERWARDS: Duration = Duration::from_secs(5);
+/// The ControlPlane whose etcd is stacked.
+const STACKED: &str = "prod";
 
 #[test]
 fn no_key_member_token_or_node_changes_and_nothing_stalls() -> Result<()> {
@@ -44,6 +47,10 @@ async fn upgrade(stage: &SeedStage, format: u8, folder: &Path) -> Result<()> {
     let mut site = Site::new(stage, format, Path::new(PROGRAM)).await?;
     let mut seed: Vec<Value> = read(folder, "seed.json")?;
     seed.iter_mut().for_each(make_findings_new);
+    let control_planes = seed
+        .iter_mut()
+        .filter(|object| object["kind"] == "ControlPlane");
+    control_planes.for_each(make_settled);
     let mut nodes_and_tokens: Vec<Value> = read(folder, "workload.json")?;
     nodes_and_tokens.iter_mut().for_each(make_fresh);
     store(stage, "/registry", &seed).await?;
@@ -84,6 +91,7 @@ async fn upgrade(stage: &SeedStage, format: u8, folder: &Path) -> Result<()> {
     let objects = site.objects(&OUR_KINDS).await?;
     check_nothing_stalls(&site, &objects).await?;
     site.check_settled().await?;
+    check_fix_waits(&objects)?;
     check_members(&seed, &objects)?;
     check_pools(&seed, &objects)?;
     check_secrets(&seed, &site.objects(&["Secret"]).await?)?;
@@ -112,6 +120,16 @@ fn make_findings_new(object: &mut Value) {
     let findings = object.pointer_mut("/status/findings");
     for finding in findings.and_then(Value::as_array_mut).into_iter().flatten() {
         finding["since"] = json!(format!("{:.0}", Timestamp::now()));
+    }
+}
+
+/// A capture's machines run no API servers, so its last edit of the spec has never counted as rolled out. The plan that an
+/// upgrade brings would pass for that edit's.
+fn make_settled(object: &mut Value) {
+    let generation = object["metadata"]["generation"].clone();
+    let rollout = object.pointer_mut("/status/rollout");
+    if let Some(rollout) = rollout.filter(|rollout| rollout["phase"] == "Idle") {
+        rollout["settledGeneration"] = generation;
     }
 }
 
@@ -191,6 +209,18 @@ async fn check_nothing_stalls(site: &Site<'_>, objects: &[Value]) -> Result<()> 
     Ok(())
 }
 
+/// The upgrade restarts no etcd member unasked. The edited file of a capture holds the plan even before its approval. Format 1
+/// has no rollouts.
+fn check_fix_waits(objects: &[Value]) -> Result<()> {
+    let control_plane = find(objects, "ControlPlane", STACKED)?;
+    let rollout = &control_plane["status"]["rollout"];
+    if control_plane["spec"]["rollout"]["strategy"] == "InPlace" {
+        let waits = rollout["phase"] == "AwaitingApproval" || rollout["phase"] == "Held";
+        ensure!(waits && rollout["machine"].is_null(), "{rollout:#}");
+    }
+    Ok(())
+}
+
 fn check_members(before: &[Value], now: &[Value]) -> Result<()> {
     let members = |cluster: &Value| {
         let (status, ledger) = (&cluster["status"], &cluster["status"]["ledger"]);
@@ -248,14 +278,13 @@ fn check_secrets(before: &[Value], now: &[Value]) -> Result<()> {
         }
         kept.retain(|path| secret.pointer(path) != now.pointer(path));
         kept.retain(|path| {
-            path != "/data/secrets.json"
-                || copied(secret).is_none()
-                || copied(secret) != copied(now)
-        });
-        kept.retain(|path| {
-            path != "/data/cluster.json"
-                || summary(secret).is_none()
-                || summary(secret) != summary(now)
+            let lasting = match path.as_str() {
+                "/data/secrets.json" => copied,
+                "/data/cluster.json" => summary,
+                "/data/published" => published,
+                _ => return true,
+            };
+            lasting(secret).is_none() || lasting(secret) != lasting(now)
         });
         changed.extend(kept.iter().map(|path| format!("{}{path}", name(secret))));
     }
@@ -263,12 +292,28 @@ fn check_secrets(before: &[Value], now: &[Value]) -> Result<()> {
     Ok(())
 }
 
+fn entry(secret: &Value, key: &str) -> Option<Value> {
+    let text = STANDARD.decode(secret["data"][key].as_str()?).ok()?;
+    serde_json::from_slice(&text).ok()
+}
+
+/// An etcd release with known flaws gives way to its fix. No other change of the tag is allowed.
+fn fix_etcd(versions: &mut Value) {
+    if let Some(fixed) = versions["etcdImageTag"].as_str().and_then(fixed_etcd) {
+        versions["etcdImageTag"] = fixed.into();
+    }
+}
+
+/// The record of the spec from which the machine configs were made.
+fn published(record: &Value) -> Option<Value> {
+    let mut published = entry(record, "published")?;
+    fix_etcd(&mut published["versions"]);
+    Some(published)
+}
+
 /// The summary in a copy of the keys, without the endpoint, which has moved from what cannot change to what is published.
 fn summary(copy: &Value) -> Option<Value> {
-    let text = STANDARD
-        .decode(copy["data"]["cluster.json"].as_str()?)
-        .ok()?;
-    let mut summary: Value = serde_json::from_slice(&text).ok()?;
+    let mut summary = entry(copy, "cluster.json")?;
     for (parent, field) in [
         ("/immutable", "endpoint.host"),
         ("/versions/published", "endpoint"),
@@ -277,16 +322,18 @@ fn summary(copy: &Value) -> Option<Value> {
             fields.remove(field);
         }
     }
+    if let Some(versions) = summary.pointer_mut("/versions/published") {
+        fix_etcd(versions);
+    }
     Some(summary)
 }
 
-/// The Secrets in a copy of the keys, without the annotation that a CA gains when its cluster is next backed up, and without the
-/// hash of a machine config's files, which may change. Its revision has to stay.
-fn copied(copy: &Value) -> Option<Vec<Value>> {
-    let text = STANDARD
-        .decode(copy["data"]["secrets.json"].as_str()?)
-        .ok()?;
-    let mut secrets: Vec<Value> = serde_json::from_slice(&text).ok()?;
+/// The Secrets in a copy of the keys, without what a cluster gains when it is next backed up, and without the hash of a machine
+/// config's files, which may change. Its revision has to stay, unless it has the stacked etcd that gets a fix.
+fn copied(copy: &Value) -> Option<Value> {
+    let mut secrets = entry(copy, "secrets.json")?.as_array()?.clone();
+    secrets
+        .retain(|secret| secret["metadata"]["labels"]["seedbed.dev/content"] != "backup-identity");
     for secret in &mut secrets {
         let mut annotations = secret["metadata"]["annotations"]
             .as_object()
@@ -294,9 +341,12 @@ fn copied(copy: &Value) -> Option<Vec<Value>> {
             .unwrap_or_default();
         annotations.remove("seedbed.dev/identity");
         annotations.remove("seedbed.dev/files");
+        if secret["metadata"]["labels"]["seedbed.dev/control-plane"] == STACKED {
+            annotations.remove("seedbed.dev/revision");
+        }
         secret["metadata"]["annotations"] = annotations.into();
     }
-    Some(secrets)
+    Some(secrets.into())
 }
 
 /// The current tokens in a pool's record, which also has the requests that were granted a moment ago.
@@ -310,9 +360,6 @@ fn tokens(secret: &Value) -> Result<Vec<Token>> {
 
 /// Nodes and tokens may get more labels, and nothing else.
 fn check_workload(before: &[Value], now: &[Value]) -> Result<()> {
-    // A machine whose API server is of another release than its spec, as a ready-made one is, does not run its revision.
-    let runs_revision =
-        format!("v{}", testbed::Component::Kubernetes.version()?) == crate::minimal::VERSION;
     let stays = before.iter().filter(|object| name(object) != LEAVING);
     for object in stays {
         let now = find(now, object["kind"].as_str().unwrap(), name(object))?;
@@ -320,7 +367,8 @@ fn check_workload(before: &[Value], now: &[Value]) -> Result<()> {
             .as_object()
             .into_iter()
             .flatten()
-            .filter(|(key, _)| runs_revision || *key != "seedbed.dev/revision");
+            // A machine whose API server is of another release than its spec does not run its revision.
+            .filter(|(key, _)| *key != "seedbed.dev/revision");
         let has_labels = labels.all(|(key, value)| now["metadata"]["labels"][key] == *value);
         let kept = ["/metadata/uid", "/spec", "/data/token-secret"];
         let is_same = kept
