@@ -11,8 +11,10 @@ use self::cluster::Cluster;
 use crate::journey::{self, Step};
 use crate::site::on_servers;
 
+type Departure = fn(&Cluster<'_>) -> Result<()>;
+
 /// Servers 1 to 5 are `cp-1` to `cp-5`, 6 is the worker, and 7 the seed.
-const STEPS: &[Step<fn(&Cluster<'_>) -> Result<()>>] = steps![
+const STEPS: &[Step<Departure>] = steps![
     planned::replaced_server,
     planned::five_to_three,
     faults::cut_off_server,

@@ -33,7 +33,9 @@ shell_scripts() {
 
 lints() {
     local status=0
-    cargo clippy --locked --quiet --workspace --all-targets --test '*' -- -D warnings || status=$?
+    cargo clippy --locked --quiet --workspace --all-targets -- -D warnings || status=$?
+    # --all-targets leaves out the targets with `test = false`, and overrides this option.
+    cargo clippy --locked --quiet --workspace --test '*' -- -D warnings || status=$?
     # Fails on broken links in doc comments, including those of private items.
     RUSTDOCFLAGS="-D warnings" cargo doc --locked --quiet --workspace --lib --no-deps --document-private-items || status=$?
     return "$status"

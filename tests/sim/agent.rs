@@ -215,42 +215,47 @@ pub fn serve(world: &mut World, name: &str, request: &http::Request<Bytes>) -> R
         }
         // A real agent would wait for the end, which a simulated answer cannot.
         ("GET", "/v1/changes/end") => respond(409, ""),
-        ("POST", "/v1/changes") => {
-            let change = Change::from_json(request.body()).unwrap();
-            let last = agent.restart.as_ref().map(|last| &last.name);
-            if last.is_some() && last == change.restart.as_ref() {
-                return respond(204, "");
-            }
-            let refusal = agent.check(&change, &machine.disk, now).err();
-            let refusal = refusal.map(|refusal| refusal.to_string());
-            let told = described(&change, name, machine);
-            let own = change
-                .files
-                .get(AGENT_MANIFEST)
-                .map(|file| file.content.to_vec());
-            let own = own.filter(|new| Some(new) != machine.disk.read(AGENT_MANIFEST).as_ref());
-            // A kubelet ends no pod until it has reached its API server, which needs the member beside it.
-            let keeps_pods = machine.control_plane.is_some()
-                && machine.servers.member.is_some()
-                && machine.data_of.is_none();
-            let machine = world.machines.get_mut(name).unwrap();
-            let agent = machine.agent.as_mut().unwrap();
-            if let Some(refusal) = refusal.or_else(|| agent.try_out(own.as_ref()?)) {
-                world
-                    .log
-                    .say(format!("the agent on {name} refuses a change: {refusal}"));
-                return respond(409, refusal);
-            }
-            if own.is_some() && agent.loses_next {
-                (agent.loses_next, agent.is_stopped, agent.failed) = (false, true, own);
-            } else if own.is_none() || !keeps_pods {
-                make(world, name, &change);
-            }
-            world.log.say(told);
-            respond(204, "")
-        }
+        ("POST", "/v1/changes") => take_change(world, name, request.body()),
         (method, path) => panic!("agents do not simulate {method} {path}"),
     }
+}
+
+fn take_change(world: &mut World, name: &str, body: &[u8]) -> Response {
+    let machine = &world.machines[name];
+    let agent = machine.agent.as_ref().unwrap();
+    let now = world.clock.now();
+    let change = Change::from_json(body).unwrap();
+    let last = agent.restart.as_ref().map(|last| &last.name);
+    if last.is_some() && last == change.restart.as_ref() {
+        return respond(204, "");
+    }
+    let refusal = agent.check(&change, &machine.disk, now).err();
+    let refusal = refusal.map(|refusal| refusal.to_string());
+    let told = described(&change, name, machine);
+    let own = change
+        .files
+        .get(AGENT_MANIFEST)
+        .map(|file| file.content.to_vec());
+    let own = own.filter(|new| Some(new) != machine.disk.read(AGENT_MANIFEST).as_ref());
+    // A kubelet ends no pod until it has reached its API server, which needs the member beside it.
+    let keeps_pods = machine.control_plane.is_some()
+        && machine.servers.member.is_some()
+        && machine.data_of.is_none();
+    let machine = world.machines.get_mut(name).unwrap();
+    let agent = machine.agent.as_mut().unwrap();
+    if let Some(refusal) = refusal.or_else(|| agent.try_out(own.as_ref()?)) {
+        world
+            .log
+            .say(format!("the agent on {name} refuses a change: {refusal}"));
+        return respond(409, refusal);
+    }
+    if own.is_some() && agent.loses_next {
+        (agent.loses_next, agent.is_stopped, agent.failed) = (false, true, own);
+    } else if own.is_none() || !keeps_pods {
+        make(world, name, &change);
+    }
+    world.log.say(told);
+    respond(204, "")
 }
 
 fn raise_quota(world: &mut World, name: &str, body: &[u8]) -> Response {

@@ -84,6 +84,13 @@ impl World {
             (pod["apiVersion"], pod["kind"]) = ("v1".into(), "Pod".into());
             store.put(&id, pod, now);
         }
+        self.end_start_pods();
+    }
+
+    /// Each of these pods reports whether a NetworkPolicy has closed its port.
+    fn end_start_pods(&mut self) {
+        let now = self.clock.now();
+        let store = &mut self.workloads.get_mut("prod").unwrap().store;
         for pod in Vec::from_iter(
             store
                 .all("Pod")

@@ -263,7 +263,7 @@ async fn update_status(
         wave.note_health(&mut said.0, progress, facts.now);
     }
     let fence = status::fence(stored, &said.0);
-    write_status(object, stored, &said, fence, context).await?;
+    Box::pin(write_status(object, stored, &said, fence, context)).await?;
     // The status also has it while nobody renews them: the object is paused, or its spec is wrong.
     let certificates = said.0.certificates.as_ref();
     let expiry = certificates.and_then(|known| known.earliest_expiry.as_deref()?.parse().ok());

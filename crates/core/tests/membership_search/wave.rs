@@ -46,8 +46,11 @@ struct Waves {
     places: HashMap<String, usize>,
     /// Many states differ only in what a reconcile does not read, so its results are kept by what it does read.
     of_leader: HashMap<(usize, u8, bool, i64), usize>,
-    of_follower: HashMap<([usize; 2], [u8; 2], i64), (usize, bool)>,
+    of_follower: HashMap<FollowerInput, (usize, bool)>,
 }
+
+/// The records and the commits of both clusters, and the time.
+type FollowerInput = ([usize; 2], [u8; 2], i64);
 
 /// Each commit changes another field.
 fn settings(commit: u8) -> Settings {
