@@ -4,9 +4,10 @@ pub mod metrics;
 mod network;
 
 use anyhow::Result;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::journey;
+use crate::manifest::{Base, Edit};
 use crate::site::{Site, Steps, on_servers};
 use crate::workloads::{found, is_healthy};
 
@@ -39,13 +40,12 @@ fn journey() {
     ]);
 }
 
-/// Merges this into the ControlPlane's spec in `cluster.yaml`.
-fn edit(site: &Site, spec: &Value) -> Result<()> {
-    site.write_manifest("cluster.yaml", &[("ControlPlane", &json!({"spec": spec}))])
-}
-
 /// Replaces the addons in `cluster.yaml`: Flannel of this version, and `others` by name and version.
 fn list(site: &Site, flannel: &str, others: &[(&str, &str)]) -> Result<()> {
+    site.change(&with_addons(flannel, others))
+}
+
+fn with_addons(flannel: &str, others: &[(&str, &str)]) -> Edit {
     let entry = |addon: &str, name: &str, version: &str| json!({"name": addon, "builtin": {"name": name, "version": version}});
     let mut addons = vec![entry("network", "flannel", flannel)];
     addons.extend(
@@ -56,5 +56,13 @@ fn list(site: &Site, flannel: &str, others: &[(&str, &str)]) -> Result<()> {
     addons.extend(
         ["policies", "metrics"].map(|of_preset| json!({"name": of_preset, "disabled": true})),
     );
-    edit(site, &json!({"addons": addons}))
+    Edit::of(Base::Init).spec(json!({"addons": addons}))
 }
+
+validate![with_addons(
+    "v0.99.0",
+    &[
+        ("metrics-server", "v0.99.0"),
+        ("network-policies", "v1.2.0")
+    ]
+)];

@@ -6,10 +6,11 @@ mod three_servers;
 mod upgrade;
 
 use anyhow::Result;
-use serde_json::{Value, json};
+use serde_json::json;
 use testbed::by_kubeadm;
 
 use crate::journey;
+use crate::manifest::{Base, Edit};
 use crate::site::{PLANS, Site, Steps, on_servers};
 use crate::stage::version;
 
@@ -55,8 +56,12 @@ pub fn on_cluster(
     })
 }
 
-/// The command that merges `spec` into that of an object.
-fn patch(object: &str, spec: &Value) -> String {
-    let patch = json!({"spec": spec});
-    format!("kubectl -n clusters patch {object} --type merge -p '{patch}'")
+/// `adopt` has every plan wait for an approval.
+fn without_approvals(kind: &'static str) -> Edit {
+    Edit::of(Base::Adopted).spec_of(kind, json!({"rollout": {"approval": "Automatic"}}))
 }
+
+validate![
+    without_approvals("ControlPlane"),
+    without_approvals("NodePool")
+];

@@ -1,4 +1,4 @@
-//! Clusters that an earlier Seedbed or kubeadm has made, mostly with the previous minor release of Kubernetes.
+//! Clusters that the last release of Seedbed or kubeadm has made, mostly with the previous minor release of Kubernetes.
 
 mod endpoint;
 mod last_chart;
@@ -6,19 +6,19 @@ mod last_release;
 mod upgrade;
 
 use std::fs;
+use std::path::PathBuf;
 use std::process::Command;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use testbed::build::{self, PREVIOUS_RELEASE};
-use testbed::rootfs::addons::OLD_FLANNEL;
 use testbed::rootfs::{self, Software};
 use testbed::{checkout, progress};
 
 use crate::site::{Site, Steps, on_servers};
 use crate::workloads::{is_healthy, start_application};
-use crate::{adopted, journey};
+use crate::{adopted, edits, journey};
 
-const OF_AN_EARLIER_SEEDBED: Steps = steps![
+const OF_ONE_SERVER: Steps = steps![
     endpoint::growth,
     endpoint::dead_founder,
     upgrade::minor_upgrade,
@@ -35,7 +35,7 @@ const OF_KUBEADM: Steps = steps![adopted::upgrade_after_adoption];
 #[test]
 fn journey() {
     journey::run(&[
-        (OF_AN_EARLIER_SEEDBED, |steps| {
+        (OF_ONE_SERVER, |steps| {
             on_servers(4, "10.0.0.10", |site| {
                 found_on_one_server(site)?;
                 if !steps.begin_with("growth") {
@@ -62,28 +62,34 @@ fn journey() {
     ]);
 }
 
-/// Gives the laptop the build of a format as `./earlier` and `./earlier-chart`, and the servers the Flannel that it names.
-fn bring_earlier(site: &Site, format: &str) -> Result<()> {
+/// The folder with the program and the chart of the last release, which has written the newest of the stored formats.
+pub fn last_release() -> Result<PathBuf> {
+    let formats = fs::read_to_string(checkout().join("tests/formats/commits"))?;
+    let newest = formats
+        .lines()
+        .last()
+        .and_then(|line| line.split(' ').next());
     let mut build = Command::new(checkout().join("tests/formats/build.sh"));
-    let folder = progress::output(build.arg(format))?;
+    let folder = progress::output(build.arg(newest.context("no format")?))?;
+    Ok(folder.trim().into())
+}
+
+/// Gives the laptop the last release as `./earlier` and `./earlier-chart`.
+fn bring_earlier(site: &Site) -> Result<()> {
+    let folder = last_release()?;
     for (from, to) in [
         ("seedbed", "/root/earlier"),
         ("chart", "/root/earlier-chart"),
     ] {
-        let from = format!("{}/{from}", folder.trim());
-        let to = site.servers.laptop.file(to);
-        progress::output(Command::new("cp").args(["-rL", &from]).arg(to))?;
+        let mut copy = Command::new("cp");
+        copy.arg("-rL").arg(folder.join(from));
+        progress::output(copy.arg(site.servers.laptop.file(to)))?;
     }
-    if format == last_release::LAST_FORMAT {
-        return Ok(());
-    }
-    let mut servers = site.servers.servers.iter();
-    servers.try_for_each(|server| OLD_FLANNEL.write(&server.file("/srv/flannel.tar")))
+    Ok(())
 }
 
-/// With the build of format 3, which cannot change an endpoint.
 fn found_on_one_server(site: &Site) -> Result<()> {
-    bring_earlier(site, "3")?;
+    bring_earlier(site)?;
     let images = site.state.join("older.tar");
     rootfs::write_images(&Software::of_release(PREVIOUS_RELEASE)?, &images)?;
     let kubelet = build::of_release("kubelet", PREVIOUS_RELEASE)?;
@@ -91,9 +97,8 @@ fn found_on_one_server(site: &Site) -> Result<()> {
         fs::copy(&images, server.file("/srv/older.tar"))?;
         fs::copy(&kubelet, server.file("/usr/bin/kubelet"))?;
     }
-    site.run(&format!(
-        "./earlier init ubuntu@10.0.0.11 --worker ubuntu@10.0.0.14 >cluster.yaml && fit-to-testbed cluster.yaml && \
-         sed -i 's/^  version: .*/  version: v{PREVIOUS_RELEASE}/' cluster.yaml && ./earlier up -f cluster.yaml"
-    ))?;
+    site.run("./earlier init ubuntu@10.0.0.11 --worker ubuntu@10.0.0.14 >cluster.yaml && fit-to-testbed cluster.yaml")?;
+    site.change(&edits::version(&format!("v{PREVIOUS_RELEASE}")))?;
+    site.run("./earlier up -f cluster.yaml")?;
     start_application(site)
 }

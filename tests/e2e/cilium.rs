@@ -4,11 +4,12 @@ use std::time::Duration;
 use std::{fs, thread};
 
 use anyhow::{Context, Result, ensure};
-use serde_json::json;
+use serde_json::{Value, json};
 use testbed::checkout;
 use testbed::wait::block_until;
 
-use crate::endpoints::{virtual_ip_ends, worker_reaches_the_api};
+use crate::endpoints::{node_local, virtual_ip_ends, worker_reaches_the_api};
+use crate::manifest::{Base, Edit};
 use crate::site::{CONTROL_PLANE, Site, Steps, UP, UP_AGREED, on_servers};
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads::{
@@ -50,8 +51,7 @@ fn found(site: &Site) -> Result<()> {
         )
         .replace("--cni", "--worker ubuntu@10.0.0.14 --cni");
     site.run(&format!("set -e; {recipe} fit-to-testbed cluster.yaml"))?;
-    // In place of the testbed's setting for kube-proxy.
-    site.run("sed -i 's/^    config: {conntrack.*/    disabled: true/' cluster.yaml")?;
+    site.change(&without_kube_proxy())?;
     tell("cilium", &site.run(UP)?);
     site.refuses(
         "kubectl -n kube-system get daemonset kube-proxy",
@@ -88,15 +88,9 @@ fn policies(site: &Site) -> Result<()> {
 
 /// An overlay replaces `addons`, so the preset supplies Flannel.
 fn dropped_addon(site: &Site) -> Result<()> {
-    let patch = |addons: &serde_json::Value| {
-        let spec = json!({"spec": {"addons": addons}});
-        site.run(&format!(
-            "kubectl -n clusters patch {CONTROL_PLANE} --type merge -p '{spec}'"
-        ))
-    };
     let addons = site.get(CONTROL_PLANE)?["spec"]["addons"].take();
     without_failed_calls(site, || {
-        patch(&json!(null))?;
+        site.patch(CONTROL_PLANE, &with_addons(Value::Null))?;
         block_until("Flannel to be held back", MACHINES_LIMIT, || {
             let rows = site.get(CONTROL_PLANE)?["status"]["addons"].to_string();
             ensure!(
@@ -109,7 +103,7 @@ fn dropped_addon(site: &Site) -> Result<()> {
             "kubectl -n kube-system get daemonset flannel",
             &["NotFound"],
         )?;
-        patch(&addons)?;
+        site.patch(CONTROL_PLANE, &with_addons(addons))?;
         site.run(UP).map(drop)
     })
 }
@@ -117,14 +111,14 @@ fn dropped_addon(site: &Site) -> Result<()> {
 /// The virtual IP stays until Cilium has the forwarders' address.
 fn changed_endpoint(site: &Site) -> Result<()> {
     without_failed_calls(site, || {
-        site.run("sed -i 's/^    host: .*/    host: 10.0.0.12/; s/^    virtualIP:/    nodeLocal:/' cluster.yaml")?;
+        site.change(&node_local("10.0.0.12"))?;
         tell("cilium", &site.run(UP_AGREED)?);
         block_until("the status to name Cilium", MACHINES_LIMIT, || {
             site.run("seedbed status prod | grep 'DaemonSet kube-system/cilium'")
         })?;
         site.holder()?;
 
-        site.run(r#"sed -i 's/value: "10.0.0.10"/value: "127.0.0.1"/; s/value: "6443"/value: "7445"/' cluster.yaml"#)?;
+        site.change(&cilium_through_the_forwarders())?;
         tell("cilium", &site.run(UP_AGREED)?);
         virtual_ip_ends(site, "10.0.0.12")?;
         worker_reaches_the_api(site)
@@ -161,3 +155,39 @@ fn reset_worker(site: &Site) -> Result<()> {
     worker.wait_booted(MACHINES_LIMIT)?;
     site.run(&format!("{check} && {UP}")).map(drop)
 }
+
+fn without_kube_proxy() -> Edit {
+    Edit::of(Base::Init).spec(json!({"kubeProxy": {"disabled": true, "config": null}}))
+}
+
+fn with_addons(addons: Value) -> Edit {
+    Edit::of(Base::Init).spec(json!({"addons": addons}))
+}
+
+/// The addon's manifest is text in a ConfigMap.
+fn cilium_through_the_forwarders() -> Edit {
+    let addon = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "prod-network", "namespace": "clusters"},
+        "data": {"cilium.yaml": r#"value: "6443""#}});
+    let earlier = Edit::of(Base::Init).with_object(addon);
+    Edit::of(Base::Init)
+        .after(earlier)
+        .modify("ConfigMap", |config_map| {
+            for manifest in config_map["data"]
+                .as_object_mut()
+                .expect("data")
+                .values_mut()
+            {
+                let text = manifest.as_str().expect("text");
+                *manifest = text
+                    .replace(r#"value: "10.0.0.10""#, r#"value: "127.0.0.1""#)
+                    .replace(r#"value: "6443""#, r#"value: "7445""#)
+                    .into();
+            }
+        })
+}
+
+validate![
+    without_kube_proxy(),
+    with_addons(json!([{"name": "policies", "disabled": true}])),
+    cilium_through_the_forwarders(),
+];

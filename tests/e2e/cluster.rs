@@ -15,6 +15,7 @@ use testbed::stage::{NAMESPACE, condition_of};
 use testbed::wait::block_until;
 
 use crate::audit::{Audit, Request};
+use crate::manifest::Edit;
 use crate::stage::{MACHINES_LIMIT, MachineStage, SEED_LIMIT, WORKLOAD_AUDIT, WORKLOAD_USER};
 
 /// A ControlPlane on the stage.
@@ -74,6 +75,10 @@ impl<'a> Cluster<'a> {
         self.stage
             .wait_for_condition(&self.name, "Ready", MACHINES_LIMIT)?;
         Ok(began.elapsed())
+    }
+
+    pub fn edit(&self, edit: &Edit) -> Result<()> {
+        self.stage.patch("controlplane", &self.name, edit)
     }
 
     /// Its status.

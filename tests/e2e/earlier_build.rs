@@ -1,35 +1,33 @@
 //! Upgrades Seedbed itself under a running cluster, as the manual says: chart, operator, then agents.
 
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use testbed::agent::{self, bring_image, bring_image_of};
+use testbed::checkout;
 use testbed::clients::{Changes, SOME};
 use testbed::release::Release;
 use testbed::stage::{check_up_to_date, condition_of, program};
 use testbed::wait::block_until;
-use testbed::{checkout, progress};
 
+use crate::aged::last_release;
 use crate::cluster::Cluster;
+use crate::edits;
+use crate::manifest::{Base, Edit};
 use crate::renewal::containers;
-use crate::reprovision::{add_argument, approve, edit, wait_idle};
+use crate::reprovision::{approve, new_argument, wait_idle};
 use crate::stage::{self, MACHINES_LIMIT, MachineStage, SEED_LIMIT, tell};
 
 const NAME: &str = "earlier";
-/// The first format with agents, in `tests/formats/commits`.
-const FORMAT: &str = "2";
 const EARLIER_IMAGE: &str = "seedbed.dev/testbed/seedbed:earlier";
 /// Longest wait for a change of three machines, one after another.
 const LIMIT: Duration = Duration::from_secs(20 * 60);
 
 #[test]
 fn seedbed_and_its_agents_are_upgraded_while_clients_work() {
-    let mut build = Command::new(checkout().join("tests/formats/build.sh"));
-    let built = progress::output(build.arg(FORMAT)).expect("the earlier build");
-    let built = PathBuf::from(built.trim());
+    let built = last_release().expect("the last release");
     stage::run(|stage| {
         let chart = built.join("chart");
         let earlier = stage
@@ -47,10 +45,7 @@ fn seedbed_and_its_agents_are_upgraded_while_clients_work() {
 
 fn upgrade(stage: &MachineStage, earlier: &Release, earlier_program: &Path) -> Result<()> {
     let old = earlier.start(earlier_program, "seedbed-earlier")?;
-    let cluster = stage.apply_with(NAME, |object| {
-        object["spec"]["agent"] = json!({"enabled": true, "image": EARLIER_IMAGE});
-        object["spec"]["rollout"] = json!({"strategy": "InPlace"});
-    })?;
+    let cluster = stage.apply_with(NAME, &with_agent(EARLIER_IMAGE))?;
     let machines = cluster.machines()?;
     machines.iter().try_for_each(|machine| machine.boot())?;
     cluster.wait_ready()?;
@@ -83,11 +78,10 @@ fn upgrade(stage: &MachineStage, earlier: &Release, earlier_program: &Path) -> R
     ensure!(second.is_empty(), "restarted unasked: {second:?}");
     tell(NAME, "today's operator leads, with the earlier agents");
 
-    let image = json!({"op": "replace", "path": "/spec/agent/image", "value": agent::IMAGE});
-    edit(&cluster, &image)?;
+    cluster.edit(&with_agent(agent::IMAGE))?;
     wait_agents(&cluster)?;
     tell(NAME, "all machines run today's agent");
-    add_argument(&cluster, "--audit-log-maxage=30")?;
+    cluster.edit(&new_argument())?;
     wait_approving(&cluster)?;
     let last = containers(&cluster)?;
     for machine in &machines {
@@ -149,3 +143,11 @@ fn wait_approving(cluster: &Cluster<'_>) -> Result<()> {
         check_up_to_date(&object)
     })
 }
+
+fn with_agent(image: &str) -> Edit {
+    Edit::of(Base::Demo)
+        .spec(json!({"agent": {"enabled": true, "image": image}}))
+        .and(edits::in_place())
+}
+
+validate![with_agent(EARLIER_IMAGE)];

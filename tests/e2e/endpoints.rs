@@ -1,41 +1,57 @@
 //! Edits of `cluster.yaml` that change the servers or the endpoint, and checks that clients have followed.
 
 use anyhow::Result;
+use serde_json::{Value, json};
 use testbed::wait::block_until;
 
-use crate::site::{Site, UP_AGREED};
+use crate::edits;
+use crate::manifest::{Base, Edit, append};
+use crate::site::Site;
 use crate::stage::MACHINES_LIMIT;
 
 pub const PUBLISHED: &str =
     "{.status.published.endpoint.host} {.status.published.previousEndpoint.retired}";
 
-pub fn add_servers(numbers: [u8; 2]) -> String {
-    let line = |n| {
-        format!(
-            r"\n  - {{name: server-{n}, address: 10.0.0.1{n}, ssh: {{destination: ubuntu@10.0.0.1{n}}}}}"
-        )
-    };
-    let lines = numbers.map(line).concat();
-    format!(
-        r"sed -i '/^kind: ControlPlane/,/^---/s/^  machines:/&{lines}/; s/^  replicas: 1/  replicas: 3/' cluster.yaml"
-    )
+/// The entry of a server in a manifest from `init`.
+pub fn server(number: usize, address: &str) -> Value {
+    json!({"name": format!("server-{number}"), "address": address, "ssh": {"destination": format!("ubuntu@{address}")}})
+}
+
+/// A cluster of one server gets two more, and an endpoint.
+pub fn two_more_servers(numbers: [usize; 2], endpoint: Value) -> Edit {
+    let one_server = edits::first_machines(1).spec(json!({"endpoint": null}));
+    Edit::of(Base::Init)
+        .after(one_server)
+        .modify_spec(move |spec| {
+            for number in numbers {
+                append(
+                    &mut spec["machines"],
+                    server(number, &format!("10.0.0.1{number}")),
+                );
+            }
+            spec["replicas"] = json!(3);
+            spec["endpoint"] = endpoint.clone();
+        })
 }
 
 /// Lists the servers 5 to 7 in place of the first three. `address` has an `N` for a server's number.
-pub fn replace_servers(address: &str) -> String {
-    let edits = [1, 2, 3].map(|old| {
-        let new = old + 4;
-        let [from, to] = [old, new].map(|number: u8| address.replace('N', &number.to_string()));
-        let from = from.replace('.', r"\.");
-        format!("s/{from}/{to}/; s/server-{old}$/server-{new}/;")
-    });
-    format!("sed -i '{}' cluster.yaml", edits.concat())
+pub fn other_servers(address: &'static str) -> Edit {
+    Edit::of(Base::Init).modify_spec(move |spec| {
+        for index in 0..3 {
+            let number = index + 5;
+            let new = server(number, &address.replace('N', &number.to_string()));
+            if spec["endpoint"]["host"] == spec["machines"][index]["address"] {
+                spec["endpoint"]["host"] = new["address"].clone();
+            }
+            json_patch::merge(&mut spec["machines"][index], &new);
+        }
+    })
 }
 
-pub fn with_endpoint(endpoint: &str) -> String {
-    format!(
-        r"sed -i '/^  endpoint:/d; s/^  replicas: 3/&\n  endpoint: {endpoint}/' cluster.yaml && time {UP_AGREED}"
-    )
+/// Gives up the virtual IP.
+pub fn node_local(host: &str) -> Edit {
+    Edit::of(Base::Init)
+        .spec(json!({"endpoint": {"host": host, "virtualIP": null, "nodeLocal": {}}}))
 }
 
 /// Waits until the endpoint is `host`, and no server holds the README's virtual IP.
@@ -64,3 +80,10 @@ pub fn worker_reaches_the_api(site: &Site) -> Result<()> {
     );
     site.run(&line).map(drop)
 }
+
+validate![
+    two_more_servers([2, 3], json!({"host": "10.0.0.10", "virtualIP": {}})),
+    two_more_servers([2, 3], json!({"host": "10.0.0.11", "nodeLocal": {}})),
+    other_servers("10.0.0.1N"),
+    node_local("10.0.0.11"),
+];

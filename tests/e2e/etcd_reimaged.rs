@@ -10,13 +10,14 @@ use testbed::stage::NAMESPACE;
 use testbed::wait::block_until;
 
 use crate::cluster::Cluster;
+use crate::edits;
 use crate::external_etcd::{
-    self, QUOTA, STATE, boot_as, by_reference, etcd_cluster, etcd_machine, processes, wait_for,
+    self, QUOTA, STATE, boot_as, by_reference, etcd_cluster, etcd_machine, larger_quota, processes,
+    wait_for,
 };
 use crate::kills;
-use crate::reprovision::{
-    self, ARGUMENT, add_argument, check_machines, hash_to_approve, wait_released,
-};
+use crate::manifest::Edit;
+use crate::reprovision::{self, check_machines, hash_to_approve, new_argument, wait_released};
 use crate::stage::{self, MACHINES_LIMIT, MachineStage, SEED_LIMIT, tell};
 
 /// Name of the control plane.
@@ -30,17 +31,11 @@ fn etcd_and_then_its_control_plane_are_reimaged_while_clients_write() {
 }
 
 fn reimaged(stage: &MachineStage) -> Result<()> {
-    let rollout = json!({"strategy": "Reprovision"});
-    let mut object = etcd_cluster(4)?;
-    object["spec"]["rollout"] = rollout.clone();
-    stage.apply_object(&object)?;
+    stage.add(&reimaged_etcd()?)?;
     let boot = |number| boot_as(stage, number, &etcd_machine(number).0);
     let founders = (1..=3).map(boot).collect::<Result<Vec<_>>>()?;
     wait_for(stage, "Ready", MACHINES_LIMIT)?;
-    let cluster = stage.apply_with(NAME, |object| {
-        by_reference(object, 3);
-        object["spec"]["rollout"] = rollout;
-    })?;
+    let cluster = stage.apply_with(NAME, &by_reference(3)?.and(edits::by_reimaging()))?;
     let api_servers = cluster.machines()?;
     api_servers.iter().try_for_each(|machine| machine.boot())?;
     cluster.wait_ready()?;
@@ -48,8 +43,7 @@ fn reimaged(stage: &MachineStage) -> Result<()> {
     reprovision::wait_idle(&cluster, MACHINES_LIMIT)?;
 
     let writer = cluster.writer()?;
-    object["spec"]["extraArgs"] = json!([{"name": "quota-backend-bytes", "value": QUOTA}]);
-    stage.apply_object(&object)?;
+    stage.patch("etcdcluster", STATE, &larger_quota()?)?;
     let members = replace(stage, founders)?;
     external_etcd::wait_idle(stage)?;
     wait_for(stage, "UpToDate", SEED_LIMIT)?;
@@ -64,7 +58,7 @@ fn reimaged(stage: &MachineStage) -> Result<()> {
     // For the new addresses of etcd alone, no machine leaves unless somebody approves it.
     hash_to_approve(&cluster)?;
     let writer = cluster.writer()?;
-    add_argument(&cluster, ARGUMENT)?;
+    cluster.edit(&new_argument())?;
     reimage(&cluster, api_servers)?;
     reprovision::wait_idle(&cluster, MACHINES_LIMIT)?;
     stage.wait_for_condition(NAME, "UpToDate", SEED_LIMIT)?;
@@ -118,3 +112,12 @@ fn take_released(
     stage.kubectl(&["-n", NAMESPACE, "annotate", "secret", &secret, give_back])?;
     Ok(machine)
 }
+
+fn reimaged_etcd() -> Result<Edit> {
+    Ok(etcd_cluster(4)?.spec_of(
+        "EtcdCluster",
+        json!({"rollout": {"strategy": "Reprovision"}}),
+    ))
+}
+
+validate![reimaged_etcd()?];

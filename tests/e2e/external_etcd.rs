@@ -6,11 +6,13 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
+use testbed::Component;
 use testbed::machine::Machine;
-use testbed::rootfs::Software;
 use testbed::stage::{NAMESPACE, check_up_to_date, condition_of};
 use testbed::wait::block_until;
 
+use crate::edits;
+use crate::manifest::{Base, Edit};
 use crate::minimal;
 use crate::stage::{MACHINES_LIMIT, MachineStage};
 use crate::user_data;
@@ -27,33 +29,44 @@ pub(super) fn etcd_machine(number: u8) -> (String, Ipv4Addr) {
 }
 
 /// An EtcdCluster with three members, this number of machines, and the shortest timeout for lost ones.
-pub(super) fn etcd_cluster(machines: u8) -> Result<Value> {
-    let machine = |number| {
-        let (name, address) = etcd_machine(number);
-        json!({"name": name, "address": address.to_string()})
-    };
-    Ok(minimal::etcd_cluster(json!({
-        "metadata": {"namespace": NAMESPACE},
-        "spec": {
-            "version": Software::built()?.tags.etcd.trim_end_matches("-0"),
-            "size": 3,
-            "machines": (1..=machines).map(machine).collect::<Vec<_>>(),
-            "nodeLoss": {"timeout": "1m"},
-            "kubelet": {"config": {
-                "cgroupDriver": "cgroupfs", "failCgroupV1": false, "failSwapOn": false,
-            }},
-        },
-    })))
+pub(super) fn etcd_cluster(machines: u8) -> Result<Edit> {
+    Ok(
+        Edit::of(Base::Demo).with_object(minimal::etcd_cluster(json!({
+            "metadata": {"namespace": NAMESPACE},
+            "spec": {
+                "version": Component::Etcd.version()?,
+                "size": 3,
+                "machines": inventory(machines),
+                "nodeLoss": {"timeout": "1m"},
+                "kubelet": {"config": {
+                    "cgroupDriver": "cgroupfs", "failCgroupV1": false, "failSwapOn": false,
+                }},
+            },
+        }))),
+    )
+}
+
+pub(super) fn inventory(machines: u8) -> Value {
+    (1..=machines)
+        .map(etcd_machine)
+        .map(|(name, address)| json!({"name": name, "address": address}))
+        .collect()
+}
+
+pub(super) fn larger_quota() -> Result<Edit> {
+    let spec = json!({"extraArgs": [{"name": "quota-backend-bytes", "value": QUOTA}]});
+    Ok(Edit::of(Base::Demo)
+        .after(etcd_cluster(3)?)
+        .spec_of("EtcdCluster", spec))
 }
 
 /// Makes a ControlPlane of the first machines of the example, with its state in the EtcdCluster.
-pub(super) fn by_reference(object: &mut Value, replicas: usize) {
-    let spec = &mut object["spec"];
-    if let Some(machines) = spec["machines"].as_array_mut() {
-        machines.truncate(replicas);
-    }
-    spec["replicas"] = json!(replicas);
-    spec["etcd"] = json!({"clusterRef": {"name": STATE}});
+pub(super) fn by_reference(replicas: usize) -> Result<Edit> {
+    let spec = json!({"etcd": {"clusterRef": {"name": STATE}}});
+    Ok(Edit::of(Base::Demo)
+        .after(etcd_cluster(3)?)
+        .and(edits::first_machines(replicas))
+        .spec(spec))
 }
 
 /// Waits until a condition of the EtcdCluster is true. Returns the object.
@@ -98,3 +111,5 @@ pub(super) fn processes(machines: &[Arc<Machine>]) -> Result<Vec<String>> {
         .map(|machine| machine.exec(&["sh", "-c", arguments]))
         .collect()
 }
+
+validate![etcd_cluster(4)?, larger_quota()?, by_reference(1)?];

@@ -5,14 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use serde_json::{Value, json};
+use serde_json::Value;
 use testbed::clients::{Changes, EVERY_KIND};
 use testbed::machine::Machine;
 
 use crate::cluster::Cluster;
+use crate::edits;
 use crate::kills;
 use crate::renewal::{bring_up, containers};
-use crate::reprovision::{edit, wait_idle};
+use crate::reprovision::wait_idle;
 use crate::stage::{self, MachineStage};
 
 /// Longest wait for a change of three machines, one after another, during which the operator may be killed several times.
@@ -45,8 +46,7 @@ fn patch_release(cluster: &Cluster<'_>, machines: &[Arc<Machine>]) -> Result<()>
         .try_for_each(|machine| bring_images(machine))?;
     let names: Vec<&str> = machines.iter().map(|machine| machine.name()).collect();
     let (before, members) = (containers(cluster)?, cluster.member_ids()?);
-    let version = json!({"op": "replace", "path": "/spec/version", "value": VERSIONS[1]});
-    edit(cluster, &version)?;
+    cluster.edit(&edits::version(VERSIONS[1]))?;
     wait_idle(cluster, LIMIT)?;
     check_restarted(&before, &containers(cluster)?, &names)?;
     ensure!(cluster.member_ids()? == members, "etcd has other members");
@@ -65,10 +65,7 @@ pub(super) fn begin<'a>(
     stage: &'a MachineStage,
     name: &str,
 ) -> Result<(Cluster<'a>, Vec<Arc<Machine>>)> {
-    let (cluster, machines) = bring_up(stage, name, "8760h")?;
-    let strategy = json!({"strategy": "InPlace"});
-    let rollout = json!({"op": "add", "path": "/spec/rollout", "value": strategy});
-    edit(&cluster, &rollout)?;
+    let (cluster, machines) = bring_up(stage, name, edits::in_place())?;
     wait_idle(&cluster, LIMIT)?;
     Ok((cluster, machines))
 }

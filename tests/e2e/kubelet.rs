@@ -6,17 +6,13 @@ use anyhow::Result;
 use serde_json::json;
 use testbed::machine::Machine;
 
-use crate::cluster::Cluster;
-use crate::reprovision::edit;
+use crate::manifest::{Base, Edit};
 
 /// With this file, an agent tells systemd to restart the kubelet. It is gone afterwards.
 pub(super) const CALL: &str = "/var/lib/seedbed/agent/kubelet";
 
-pub(super) fn set_max_pods(cluster: &Cluster<'_>, count: i64) -> Result<()> {
-    edit(
-        cluster,
-        &json!({"op": "add", "path": "/spec/kubelet/config/maxPods", "value": count}),
-    )
+pub(super) fn max_pods(count: u8) -> Edit {
+    Edit::of(Base::Demo).spec(json!({"kubelet": {"config": {"maxPods": count}}}))
 }
 
 /// When systemd started the kubelet of each machine.
@@ -29,3 +25,5 @@ pub(super) fn started(machines: &[Arc<Machine>]) -> Result<Vec<String>> {
     ];
     machines.iter().map(|machine| machine.exec(&show)).collect()
 }
+
+validate![max_pods(98)];

@@ -31,6 +31,8 @@ mod user_data;
 
 #[macro_use]
 mod journey;
+#[macro_use]
+mod manifest;
 
 mod addons;
 mod adopted;
@@ -41,6 +43,7 @@ mod cluster;
 mod conformance;
 mod converged;
 mod earlier_build;
+mod edits;
 mod endpoints;
 mod etcd;
 mod etcd_reimaged;

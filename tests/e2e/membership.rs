@@ -10,28 +10,22 @@ use testbed::stage::{NAMESPACE, condition_of};
 use testbed::wait::block_until;
 
 use crate::cluster::Cluster;
+use crate::edits;
+use crate::manifest::{Base, Edit};
 use crate::stage::{MACHINES_LIMIT, machine, tell};
 
-/// The shortest timeout that the API allows.
-const LOSS_TIMEOUT: &str = "1m";
-
 /// Gives a ControlPlane this number of machines and replicas, and the shortest timeout for lost ones.
-pub(super) fn with_machines(object: &mut Value, machines: u8, replicas: u8) {
-    let spec = &mut object["spec"];
-    let template = spec["machines"][0].clone();
-    let inventory = (1..=machines).map(|number| {
-        let (name, address) = machine(number);
-        let mut machine = template.clone();
-        machine["name"] = json!(name);
-        machine["address"] = json!(address.to_string());
-        if let Some(machine) = machine.as_object_mut() {
-            machine.remove("failureDomain");
-        }
-        machine
-    });
-    spec["machines"] = inventory.collect();
-    spec["replicas"] = json!(replicas);
-    spec["etcd"]["nodeLoss"] = json!({"timeout": LOSS_TIMEOUT});
+pub(super) fn with_machines(machines: u8, replicas: u8) -> Edit {
+    let inventory = Value::from_iter((1..=machines).map(entry));
+    Edit::of(Base::Demo)
+        .spec(json!({"machines": inventory, "replicas": replicas}))
+        .and(edits::short_loss_timeout())
+}
+
+/// The entry of a machine of the stage in a spec.
+pub(super) fn entry(number: u8) -> Value {
+    let (name, address) = machine(number);
+    json!({"name": name, "address": address})
 }
 
 /// Waits until a machine's config for this member is published, and boots the machine from it.
@@ -106,3 +100,5 @@ pub(super) fn annotate(cluster: &Cluster<'_>, machine: &str, annotation: &str) -
     let annotate = ["-n", NAMESPACE, "annotate", "secret", &secret, annotation];
     cluster.stage.kubectl(&annotate).map(drop)
 }
+
+validate![with_machines(4, 3), with_machines(3, 1)];

@@ -3,12 +3,12 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
-use serde_json::json;
 use testbed::build::{self, NEXT_RELEASE};
 use testbed::clients::{Changes, SOME};
 use testbed::rootfs::{self, Software};
 use testbed::wait::block_until;
 
+use crate::edits;
 use crate::site::{UP, on_servers};
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads::{found, is_healthy, members, without_failed_calls};
@@ -25,8 +25,7 @@ fn an_upgrade_fails_no_call() -> Result<()> {
         let mirror = &site.servers.jump;
         fs::copy(kubelet, mirror.file("/srv/mirror/kubelet"))?;
         mirror.shell_output("cd /srv/mirror && sha256sum kubelet >kubelet.sha256")?;
-        let edit = json!({"spec": {"version": version}});
-        site.write_manifest("cluster.yaml", &[("ControlPlane", &edit)])?;
+        site.change(&edits::version(&version))?;
 
         let (before, load) = (members(site)?, site.load(&SOME)?);
         without_failed_calls(site, || {

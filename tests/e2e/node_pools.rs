@@ -10,19 +10,18 @@ use testbed::machine::Machine;
 use testbed::stage::{NAMESPACE, condition_of};
 use testbed::wait::block_until;
 
+use crate::manifest::{Base, Edit};
 use crate::minimal;
 use crate::stage::{MACHINES_LIMIT, MachineStage, SEED_LIMIT};
 
-/// Applies a pool whose machines have the network plugin of `tests/testbed/assets/demo.yaml`.
-pub fn pool(stage: &MachineStage, cluster: &str, name: &str, spec: Value) -> Result<()> {
-    let mut object = example::control_plane(cluster)?;
-    let mut spec = spec;
+/// Adds a pool whose machines have the network plugin of `tests/testbed/assets/demo.yaml`.
+pub fn pool(cluster: &str, name: &str, mut spec: Value) -> Result<Edit> {
     spec["controlPlaneRef"] = json!({"name": cluster});
-    spec["machineConfig"] = object["spec"]["machineConfig"].take();
-    stage.apply_object(&minimal::node_pool(json!({
+    spec["machineConfig"] = example::control_plane(cluster)?["spec"]["machineConfig"].take();
+    Ok(Edit::of(Base::Demo).with_object(minimal::node_pool(json!({
         "metadata": {"name": name, "namespace": NAMESPACE},
         "spec": spec,
-    })))
+    }))))
 }
 
 /// Provides a machine with the user data of its own Secret, or of an open pool's, switched off.
@@ -58,3 +57,5 @@ pub fn wait_serving_certificate(worker: &Machine) -> Result<()> {
         Ok(())
     })
 }
+
+validate![pool("demo", "open", json!({"maxNodes": 1}))?];

@@ -5,9 +5,13 @@ use std::net::Ipv4Addr;
 
 use anyhow::{Result, ensure};
 use serde_json::json;
+use testbed::Component;
 use testbed::rootfs::{self, Software};
 
 use crate::cluster::soon;
+use crate::edits;
+use crate::manifest::{Base, Edit};
+use crate::membership::entry;
 use crate::stage::{self, MachineStage, tell};
 use crate::{etcd, layouts, node_pools, pods};
 
@@ -24,22 +28,8 @@ fn founded(stage: &MachineStage) -> Result<()> {
     let software = rootfs::prepare(&Software::of_release(VERSION)?)?;
     let version = format!("v{VERSION}");
     let operator = stage.operator("seedbed-0")?;
-    let older = stage.apply_with("older", |object| {
-        object["spec"]["version"] = json!(version);
-    })?;
-    let newest = stage.apply_with("newest", |object| {
-        let spec = object["spec"].as_object_mut().expect("a spec");
-        // Remove the audit log of the stage, and the load balancer, which belongs to the other control plane.
-        spec.remove("apiServer");
-        spec.remove("endpoint");
-        spec.insert("profile".to_owned(), json!("Kubeadm"));
-        spec.insert("replicas".to_owned(), json!(1));
-        let (name, address) = stage::machine(7);
-        let machine = json!({"name": name, "address": address});
-        spec.insert("machines".to_owned(), json!([machine]));
-    })?;
-    let pool = json!({"machines": [{"name": WORKER.0}], "version": version});
-    node_pools::pool(stage, "newest", "older-workers", pool)?;
+    let older = stage.apply_with("older", &edits::version(&version))?;
+    let newest = stage.apply_with("newest", &one_server_and_an_older_worker("newest")?)?;
 
     let machines = older.machines()?;
     for machine in &machines {
@@ -77,3 +67,16 @@ fn founded(stage: &MachineStage) -> Result<()> {
     }
     operator.process().stop()
 }
+
+/// Without the audit log of the stage, and the load balancer, which belongs to the other control plane.
+fn one_server_and_an_older_worker(name: &str) -> Result<Edit> {
+    let spec = json!({"apiServer": null, "endpoint": null, "profile": "Kubeadm", "replicas": 1, "machines": [entry(7)]});
+    let pool = json!({"machines": [{"name": WORKER.0}], "version": format!("v{VERSION}")});
+    let newest = edits::version(&format!("v{}", Component::Kubernetes.pinned_version()?));
+    Ok(Edit::of(Base::Demo)
+        .after(newest)
+        .spec(spec)
+        .and(node_pools::pool(name, "older-workers", pool)?))
+}
+
+validate![one_server_and_an_older_worker("demo")?];

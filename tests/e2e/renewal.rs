@@ -23,6 +23,8 @@ use testbed::stage::{NAMESPACE, condition_of};
 use testbed::wait::block_until;
 
 use crate::cluster::Cluster;
+use crate::edits;
+use crate::manifest::{Base, Edit};
 use crate::stage::{self, MACHINES_LIMIT, MachineStage, tell};
 use crate::{kills, node_pools};
 
@@ -51,7 +53,7 @@ fn certificates_are_renewed_while_everything_runs() {
 
 fn renewed(stage: &MachineStage) -> Result<()> {
     let operator = stage.operator("seedbed-0")?;
-    let (cluster, machines) = bring_up_short_lived(stage, "renewed")?;
+    let (cluster, machines) = bring_up(stage, "renewed", short_lived())?;
     let (containers, kubelets) = (containers(&cluster)?, kubelets(&machines)?);
     let first = clients(&machines)?;
     let began = Instant::now();
@@ -110,7 +112,7 @@ fn what_has_expired_while_machines_were_off_is_renewed() {
 
 fn expired(stage: &MachineStage) -> Result<()> {
     let operator = stage.operator("seedbed-0")?;
-    let (cluster, machines) = bring_up_short_lived(stage, "expired")?;
+    let (cluster, machines) = bring_up(stage, "expired", short_lived())?;
     renew(&cluster)?;
     // The other kubelets have none of their own yet, and still use that of their kubeconfig.
     give_expired_certificate(&machines[0])?;
@@ -174,17 +176,7 @@ fn a_worker_joins_again_after_its_certificate_has_expired() {
 
 fn rejoined(stage: &MachineStage) -> Result<()> {
     let name = "rejoined";
-    let cluster = stage.apply_with(name, |object| {
-        let spec = &mut object["spec"];
-        spec["agent"] = agent::enabled();
-        spec["replicas"] = json!(1);
-        if let Some(machines) = spec["machines"].as_array_mut() {
-            machines.truncate(1);
-        }
-        shorten_kubelets(spec);
-    })?;
-    let pool = json!({"machines": [{"name": WORKER.0}], "agent": agent::enabled()});
-    node_pools::pool(stage, name, POOL, pool)?;
+    let cluster = stage.apply_with(name, &one_server_and_a_worker(name)?)?;
     let mut machines = cluster.machines()?;
     machines.iter().try_for_each(|machine| machine.boot())?;
     cluster.wait_ready()?;
@@ -235,42 +227,34 @@ fn renew(cluster: &Cluster<'_>) -> Result<()> {
     wait_renewed(cluster, &before, MACHINES_LIMIT)
 }
 
-/// Brings up three machines with agents, and with certificates of this validity.
+fn one_server_and_a_worker(name: &str) -> Result<Edit> {
+    let pool = json!({"machines": [{"name": WORKER.0}], "agent": agent::enabled()});
+    let server = edits::agents()
+        .and(edits::first_machines(1))
+        .and(short_lived_kubelets());
+    Ok(server.and(node_pools::pool(name, POOL, pool)?))
+}
+
+fn short_lived_kubelets() -> Edit {
+    Edit::of(Base::Demo).argument(
+        "controllerManager",
+        "cluster-signing-duration",
+        OF_KUBELETS.0,
+    )
+}
+
+/// The shortest validities, also for what kubelets request.
+fn short_lived() -> Edit {
+    short_lived_kubelets().spec(json!({"certificates": {"leafValidity": SHORT}}))
+}
+
+/// Brings up three machines with agents.
 pub(super) fn bring_up<'a>(
     stage: &'a MachineStage,
     name: &str,
-    validity: &str,
+    edit: Edit,
 ) -> Result<(Cluster<'a>, Vec<Arc<Machine>>)> {
-    bring_up_with(stage, name, |spec| {
-        spec["certificates"]["leafValidity"] = json!(validity);
-    })
-}
-
-/// The same with the shortest validities, also for what kubelets request.
-fn bring_up_short_lived<'a>(
-    stage: &'a MachineStage,
-    name: &str,
-) -> Result<(Cluster<'a>, Vec<Arc<Machine>>)> {
-    bring_up_with(stage, name, |spec| {
-        spec["certificates"]["leafValidity"] = json!(SHORT);
-        shorten_kubelets(spec);
-    })
-}
-
-fn shorten_kubelets(spec: &mut Value) {
-    let validity = json!({"name": "cluster-signing-duration", "value": OF_KUBELETS.0});
-    spec["controllerManager"]["extraArgs"] = json!([validity]);
-}
-
-pub(super) fn bring_up_with<'a>(
-    stage: &'a MachineStage,
-    name: &str,
-    change: impl FnOnce(&mut Value),
-) -> Result<(Cluster<'a>, Vec<Arc<Machine>>)> {
-    let cluster = stage.apply_with(name, |object| {
-        object["spec"]["agent"] = agent::enabled();
-        change(&mut object["spec"]);
-    })?;
+    let cluster = stage.apply_with(name, &edits::agents().and(edit))?;
     let machines = cluster.machines()?;
     machines.iter().try_for_each(|machine| machine.boot())?;
     // Import the image while everything else starts, as if it was pulled.
@@ -375,3 +359,9 @@ pub(super) fn containers(cluster: &Cluster<'_>) -> Result<BTreeMap<String, Strin
         Ok(running)
     })
 }
+
+validate![
+    one_server_and_a_worker("demo")?,
+    short_lived_kubelets(),
+    short_lived()
+];

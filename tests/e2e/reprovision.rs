@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use serde_json::{Value, json};
+use serde_json::Value;
 use testbed::machine::Machine;
 use testbed::stage::{NAMESPACE, check_up_to_date};
 use testbed::wait::block_until;
 
 use crate::cluster::{Cluster, soon};
+use crate::manifest::{Base, Edit};
 use crate::membership::{annotate, boot_as};
 use crate::stage::{MACHINES_LIMIT, MachineStage, machine};
 
@@ -43,24 +44,9 @@ pub(super) fn wait_failed(cluster: &Cluster<'_>, limit: Duration) -> Result<(Str
     Ok((said("takenBack")?, said("failure")?))
 }
 
-/// Adds an argument to the API servers: `--name=value`.
-pub(super) fn add_argument(cluster: &Cluster<'_>, argument: &str) -> Result<()> {
-    let argument = argument.trim_start_matches('-').split_once('=');
-    let (name, value) = argument.context("no value")?;
-    let argument = json!({"name": name, "value": value});
-    let path = "/spec/apiServer/extraArgs/-";
-    edit(
-        cluster,
-        &json!({"op": "add", "path": path, "value": argument}),
-    )
-}
-
-/// Changes the ControlPlane with one operation of a JSON patch.
-pub(super) fn edit(cluster: &Cluster<'_>, operation: &Value) -> Result<()> {
-    let patch = json!([operation]).to_string();
-    let object = ["-n", NAMESPACE, "patch", "controlplane", &cluster.name];
-    let patch = [&object[..], &["--type=json", "-p", &patch]].concat();
-    cluster.stage.kubectl(&patch).map(drop)
+/// Adds [`ARGUMENT`].
+pub(super) fn new_argument() -> Edit {
+    Edit::of(Base::Demo).argument("apiServer", "audit-log-maxage", "30")
 }
 
 /// Waits until a person has to approve a plan, or approve it again after a failure. Returns its hash.
@@ -130,3 +116,5 @@ pub(super) fn check_machines(cluster: &Cluster<'_>) -> Result<()> {
     }
     Ok(())
 }
+
+validate![new_argument()];

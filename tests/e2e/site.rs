@@ -1,6 +1,7 @@
 //! Plain servers with SSH, and a laptop from which a user runs Seedbed and kubectl.
 
 use std::fs;
+use std::path::PathBuf;
 use std::time::Instant;
 
 use anyhow::{Context, Result, anyhow, ensure};
@@ -13,6 +14,7 @@ use testbed::wait::{Hopeless, block_until};
 use testbed::{StateDir, checkout};
 
 use crate::journey::Step;
+use crate::manifest::{Edit, Manifest};
 use crate::stage::{MACHINES_LIMIT, tell};
 
 pub const UP: &str = "seedbed up -f cluster.yaml";
@@ -116,25 +118,41 @@ impl Site<'_> {
         ))
     }
 
-    /// Writes a copy of `cluster.yaml` in which each of these patches is merged into the object of its kind.
-    pub fn write_manifest(&self, name: &str, patches: &[(&str, &Value)]) -> Result<()> {
-        let file = |name: &str| self.servers.laptop.file(&format!("/root/{name}"));
-        let text = fs::read_to_string(file("cluster.yaml"))?;
-        let mut objects: Vec<Value> = serde_saphyr::from_multiple(&text)?;
-        for (kind, patch) in patches {
-            let object = objects.iter_mut().find(|object| object["kind"] == *kind);
-            json_patch::merge(object.with_context(|| format!("no {kind}"))?, patch);
-        }
-        let objects: Vec<String> = objects.iter().map(|one| format!("{one:#}\n")).collect();
-        Ok(fs::write(file(name), objects.join("---\n"))?)
+    /// A file in the laptop's working directory.
+    pub fn home(&self, name: &str) -> PathBuf {
+        self.servers.laptop.file("/root").join(name)
     }
 
-    /// Changes the specs of these kinds in `cluster.yaml`, and applies it with kubectl.
-    pub fn edit(&self, kinds: &[&str], spec: &Value) -> Result<()> {
-        let patch = json!({"spec": spec});
-        let patches: Vec<_> = kinds.iter().map(|kind| (*kind, &patch)).collect();
-        self.write_manifest("cluster.yaml", &patches)?;
+    /// Writes an edited copy of `cluster.yaml`.
+    pub fn write_manifest(&self, name: &str, edit: &Edit) -> Result<()> {
+        let manifest = Manifest::read(&self.home("cluster.yaml"))?;
+        manifest.edited(edit)?.write(&self.home(name))
+    }
+
+    /// Edits `cluster.yaml`.
+    pub fn change(&self, edit: &Edit) -> Result<()> {
+        self.write_manifest("cluster.yaml", edit)
+    }
+
+    /// Edits `cluster.yaml`, and applies it with kubectl.
+    pub fn edit(&self, edit: &Edit) -> Result<()> {
+        self.change(edit)?;
         self.run("kubectl apply -f cluster.yaml").map(drop)
+    }
+
+    /// Edits an object in the seed, and leaves the manifest as it is.
+    pub fn patch(&self, object: &str, edit: &Edit) -> Result<()> {
+        self.patch_in(KUBECONFIG, object, edit)
+    }
+
+    pub fn patch_in(&self, kubeconfig: &str, object: &str, edit: &Edit) -> Result<()> {
+        let kubectl = format!("kubectl --kubeconfig {kubeconfig} -n clusters");
+        let stored = self.json(&format!("{kubectl} get {object} -o json"))?;
+        fs::write(self.home("patch.json"), edit.patch_for(&stored)?)?;
+        self.run(&format!(
+            "{kubectl} patch {object} --type json --patch-file patch.json"
+        ))
+        .map(drop)
     }
 
     /// Waits until these fields of the ControlPlane are as `wanted`.

@@ -18,6 +18,7 @@ use testbed::{Component, StateDir, example, process};
 
 use crate::audit::Audit;
 use crate::cluster::Cluster;
+use crate::manifest::{Edit, Manifest};
 
 /// Longest wait for anything that needs only the seed.
 pub const SEED_LIMIT: Duration = Duration::from_secs(120);
@@ -94,10 +95,9 @@ impl MachineStage {
             .try_for_each(|machine| machine.power_off())
     }
 
-    /// Merges `spec` into that of an object.
-    pub fn patch(&self, kind: &str, name: &str, spec: &Value) -> Result<()> {
-        let patch = format!("--patch={}", json!({"spec": spec}));
-        self.kubectl(&["-n", NAMESPACE, "patch", kind, name, "--type=merge", &patch])
+    pub fn patch(&self, kind: &str, name: &str, edit: &Edit) -> Result<()> {
+        let patch = format!("--patch={}", edit.patch_for(&self.get(kind, name)?)?);
+        self.kubectl(&["-n", NAMESPACE, "patch", kind, name, "--type=json", &patch])
             .map(drop)
     }
 
@@ -132,15 +132,26 @@ impl MachineStage {
 
     /// Applies a ControlPlane of three machines, as `kubectl apply` does, and returns at once.
     pub fn apply(&self, name: &str) -> Result<Cluster<'_>> {
-        self.apply_with(name, |_| ())
+        self.apply_object(&manifest(name)?)?;
+        Ok(Cluster::new(self, name))
     }
 
     /// The same with changes to the manifest.
-    pub fn apply_with(&self, name: &str, change: impl FnOnce(&mut Value)) -> Result<Cluster<'_>> {
-        let mut object = manifest(name)?;
-        change(&mut object);
-        self.apply_object(&object)?;
+    pub fn apply_with(&self, name: &str, edit: &Edit) -> Result<Cluster<'_>> {
+        self.apply_all(&Manifest::of(manifest(name)?).edited(edit)?)?;
         Ok(Cluster::new(self, name))
+    }
+
+    /// Applies the objects that an edit adds.
+    pub fn add(&self, edit: &Edit) -> Result<()> {
+        self.apply_all(&Manifest::default().edited(edit)?)
+    }
+
+    fn apply_all(&self, manifest: &Manifest) -> Result<()> {
+        manifest
+            .objects
+            .iter()
+            .try_for_each(|object| self.apply_object(object))
     }
 
     /// Applies any object, as `kubectl apply` does.

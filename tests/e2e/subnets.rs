@@ -9,7 +9,7 @@ use testbed::machine::Machine;
 use testbed::servers::Servers;
 use testbed::wait::block_until;
 
-use crate::endpoints::{PUBLISHED, replace_servers, worker_reaches_the_api};
+use crate::endpoints::{PUBLISHED, other_servers, worker_reaches_the_api};
 use crate::site::{Site, Steps, UP, on_servers};
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads::{is_healthy, start_application};
@@ -106,7 +106,7 @@ fn dead_endpoint(site: &Site) -> Result<()> {
 
 /// One edit replaces all three servers, and the endpoint with them.
 fn replaced_servers(site: &Site) -> Result<()> {
-    site.run(&replace_servers("10.0.N.10"))?;
+    site.change(&other_servers("10.0.N.10"))?;
     // Only a person in a terminal may agree to a manifest that keeps no server.
     tell(
         "subnets",

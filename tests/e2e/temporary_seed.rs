@@ -3,11 +3,11 @@
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use serde_json::json;
 use testbed::checkout;
 use testbed::s3::S3;
 use testbed::wait::block_until;
 
+use crate::edits;
 use crate::site::{Site, commands_of_the_readme, on_servers};
 use crate::stage::{MACHINES_LIMIT, tell};
 
@@ -132,8 +132,7 @@ fn back_up(site: &Site) -> Result<S3> {
     let address = (laptop.address(), 9000).into();
     let s3 = S3::start(site.state, Some(laptop.namespace()), address)?;
     site.run("cp .config/seedbed/identity.txt .")?;
-    let patch = json!({"spec": {"backup": {"s3": s3.spec()}}});
-    site.write_manifest("cluster.yaml", &[("ControlPlane", &patch)])?;
+    site.change(&edits::bucket(&s3.spec()))?;
     fs::write(laptop.file("/root/s3.json"), s3.secret().to_string())?;
     site.run("kubectl -n clusters apply -f s3.json -f cluster.yaml && seedbed backup now prod -n clusters")?;
     Ok(s3)

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
-use testbed::agent::{self, bring_image};
+use testbed::agent::bring_image;
 use testbed::build::{self, OLDER_RELEASES, PREVIOUS_RELEASE};
 use testbed::clients::{Changes, Load, SOME};
 use testbed::machine::Machine;
@@ -16,8 +16,10 @@ use testbed::rootfs::{self, Software};
 use testbed::wait::{Hopeless, block_until};
 
 use crate::cluster::{Cluster, soon};
+use crate::edits;
+use crate::manifest::Edit;
 use crate::membership::with_machines;
-use crate::reprovision::{boot, edit, give_back, wait_idle};
+use crate::reprovision::{boot, give_back, wait_idle};
 use crate::stage::{self, MACHINES_LIMIT, MachineStage, tell};
 use crate::{kills, pods};
 
@@ -63,11 +65,12 @@ fn through_all_releases(stage: &MachineStage) -> Result<()> {
     let operator = stage.operator("seedbed-0")?;
     let [first, between @ ..] = OLDER_RELEASES;
     let mirror = Mirror::start(stage, &build::kubelet()?)?;
-    let (cluster, machines) = older(stage, "all-minors", first, |spec| {
-        spec["agent"] = agent::enabled();
-        spec["rollout"] = json!({"strategy": "InPlace"});
-        spec["kubelet"]["source"] = json!({"url": {"template": mirror.template()}});
-    })?;
+    let (cluster, machines) = older(
+        stage,
+        "all-minors",
+        first,
+        with_kubelets_from(&mirror.template()),
+    )?;
     for machine in &machines {
         bring_image(&stage.state, machine)?;
         mirror.trust(machine)?;
@@ -88,7 +91,7 @@ fn upgrade_from(cluster: &Cluster<'_>, machines: &[Arc<Machine>]) -> Result<()> 
     let members = cluster.member_ids()?;
     let mut steps = vec![soon(|| versions(cluster, machines))?];
     let load = cluster.load(&SOME)?;
-    upgrade(cluster)?;
+    cluster.edit(&edits::version(NEW))?;
     // Three changes of three machines.
     block_until("all API servers to run the last release", 3 * LIMIT, || {
         let now = versions(cluster, machines)?;
@@ -165,13 +168,15 @@ fn wait_kubelets(cluster: &Cluster<'_>, load: Load) -> Result<()> {
 }
 
 fn imaged(stage: &MachineStage) -> Result<()> {
-    let (cluster, _) = older(stage, "imaged", PREVIOUS_RELEASE, |spec| {
-        spec["rollout"] = json!({"strategy": "Reprovision"});
-        spec["backup"] = json!({"disabled": true});
-    })?;
+    let (cluster, _) = older(
+        stage,
+        "imaged",
+        PREVIOUS_RELEASE,
+        reimaged_without_backups(),
+    )?;
     wait_idle(&cluster, LIMIT)?;
     let writer = cluster.writer()?;
-    upgrade(&cluster)?;
+    cluster.edit(&edits::version(NEW))?;
     let mut free = 4;
     for generation in 1..=3 {
         boot(&cluster, free, generation)?;
@@ -194,14 +199,11 @@ fn older<'a>(
     stage: &'a MachineStage,
     name: &str,
     release: &str,
-    change: impl FnOnce(&mut Value),
+    edit: Edit,
 ) -> Result<(Cluster<'a>, Vec<Arc<Machine>>)> {
     let software = rootfs::prepare(&Software::of_release(release)?)?;
-    let cluster = stage.apply_with(name, |object| {
-        with_machines(object, 4, 3);
-        object["spec"]["version"] = json!(format!("v{release}"));
-        change(&mut object["spec"]);
-    })?;
+    let version = edits::version(&format!("v{release}"));
+    let cluster = stage.apply_with(name, &with_machines(4, 3).and(version).and(edit))?;
     let mut machines = Vec::new();
     for (name, address) in cluster.published()?.into_iter().take(3) {
         let machine = stage.provision(&cluster.name, &name, address)?;
@@ -211,13 +213,6 @@ fn older<'a>(
     }
     cluster.wait_ready()?;
     Ok((cluster, machines))
-}
-
-fn upgrade(cluster: &Cluster<'_>) -> Result<()> {
-    edit(
-        cluster,
-        &json!({"op": "replace", "path": "/spec/version", "value": NEW}),
-    )
 }
 
 fn check_kubelets(cluster: &Cluster<'_>, version: &str) -> Result<()> {
@@ -251,3 +246,18 @@ fn check_addons(cluster: &Cluster<'_>) -> Result<()> {
     })?;
     pods::wait_addons(cluster)
 }
+
+fn with_kubelets_from(template: &str) -> Edit {
+    edits::agents()
+        .and(edits::in_place())
+        .spec(json!({"kubelet": {"source": {"url": {"template": template}}}}))
+}
+
+fn reimaged_without_backups() -> Edit {
+    edits::by_reimaging().spec(json!({"backup": {"disabled": true}}))
+}
+
+validate![
+    with_kubelets_from("https://198.18.0.2/{version}/{architecture}/kubelet"),
+    reimaged_without_backups()
+];

@@ -63,9 +63,10 @@ pub fn capture_state_directory(format: u8, program: &Path, folder: &Path) -> Res
         laptop.file("/root/.config/seedbed/identity.txt"),
     )?;
     laptop.shell_output(
-        "cd /root && export HOME=/root && seedbed init ubuntu@10.0.0.11 >cluster.yaml && fit-to-testbed cluster.yaml && \
-         sed -i 's/^  addons:/  certificates: {leafValidity: 876000h, caValidity: 876000h}\\n&/' cluster.yaml && \
-         seedbed up -f cluster.yaml && rm prod.seedbed/.gitignore",
+        r#"cd /root && export HOME=/root && seedbed init ubuntu@10.0.0.11 >first.yaml && fit-to-testbed first.yaml &&
+           kubectl patch --local -f first.yaml --type merge -o yaml >cluster.yaml \
+               -p '{"spec": {"certificates": {"leafValidity": "876000h", "caValidity": "876000h"}}}' &&
+           seedbed up -f cluster.yaml && rm prod.seedbed/.gitignore"#,
     )?;
     let files = ["/root/cluster.yaml", "/root/prod.seedbed"].map(|path| laptop.file(path));
     progress::output(Command::new("cp").arg("-r").args(files).arg(folder))?;

@@ -29,13 +29,15 @@ fn addons(manifest: &str) -> [bool; 3] {
     ADDONS.map(|name| enabled.iter().any(|builtin| builtin.name.as_str() == name))
 }
 
-/// `build/check-defaults.sh` reads this file.
+/// `build/check-defaults.sh` reads the first file, and `tests/e2e/manifest` the second.
 #[test]
 fn init_prints_a_short_manifest() {
     const KEY: &str = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p";
     with_user(async |user| {
         let init = format!("init {SERVERS} --virtual-ip 198.18.0.10 --recipient {KEY}");
         check_text("init", &user.succeeds(&init).await);
+        let with_worker = format!("{init} --worker 198.18.0.14");
+        check_text("init-with-worker", &user.succeeds(&with_worker).await);
     });
 }
 

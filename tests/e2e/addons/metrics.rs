@@ -7,7 +7,8 @@ use testbed::images::content::TOOLS_IMAGE;
 use testbed::rootfs::addons::{FLANNEL, METRICS_SERVER};
 use testbed::wait::block_until;
 
-use super::{edit, list};
+use super::list;
+use crate::manifest::{Base, Edit};
 use crate::site::{CONTROL_PLANE, POOL, Site, UP_AGREED};
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads::without_failed_calls;
@@ -32,10 +33,7 @@ pub fn are_served(site: &Site) -> Result<()> {
 pub fn missing_image(site: &Site) -> Result<()> {
     without_failed_calls(site, || {
         list(site, FLANNEL.version, &[("metrics-server", "v0.99.0")])?;
-        edit(
-            site,
-            &json!({"kubelet": {"config": {"serverTLSBootstrap": true}}}),
-        )?;
+        site.change(&serving_certificates())?;
         tell("addons", &site.run(UP_AGREED)?);
         site.awaits_rollouts(&[CONTROL_PLANE, POOL])?;
         site.run(&site.finds("AddonUnready", None)?)?;
@@ -87,3 +85,9 @@ pub fn rotation_and_restore(site: &Site) -> Result<()> {
     site.run("seedbed restore -f cluster.yaml --backup before --yes")?;
     autoscaler(site)
 }
+
+fn serving_certificates() -> Edit {
+    Edit::of(Base::Init).spec(json!({"kubelet": {"config": {"serverTLSBootstrap": true}}}))
+}
+
+validate![serving_certificates()];

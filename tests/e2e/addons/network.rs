@@ -1,16 +1,16 @@
 //! Flannel, NetworkPolicies and load balancers.
 
-use std::fs;
 use std::path::Path;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use serde_json::json;
 use testbed::checkout;
 use testbed::images::content::TOOLS_IMAGE;
 use testbed::rootfs::addons::{FLANNEL, NETWORK_POLICIES, OLD_FLANNEL};
 use testbed::wait::block_until;
 
-use super::{edit, list};
+use super::list;
+use crate::manifest::{Base, Edit, Manifest};
 use crate::site::{Site, UP, UP_AGREED};
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads::{init_with_a_worker, start_application, without_failed_calls};
@@ -19,25 +19,11 @@ pub fn from_a_config_map(site: &Site) -> Result<()> {
     for server in &site.servers.servers {
         OLD_FLANNEL.write(&server.file("/srv/old-flannel.tar"))?;
     }
-    let earlier = fs::read_to_string(checkout().join("tests/formats/4/cluster.yaml"))?;
-    let (_, config_map) = earlier
-        .split_once("# The network plugin.\n")
-        .context("no ConfigMap")?;
-    fs::write(site.servers.laptop.file("/root/flannel.yaml"), config_map)?;
     site.run(&init_with_a_worker()?)?;
     // A manifest of 0.2 has no preset, which would supply the fields that the next edit removes.
-    site.run("seedbed render -f cluster.yaml -o out && sed -s '1i ---' out/*/expanded.yaml >cluster.yaml")?;
-    let source = json!({"configMapKeyRef": {"name": "prod-network", "key": "flannel.yaml"}});
-    edit(
-        site,
-        &json!({
-            "preset": null,
-            "addons": [{"name": "network", "contentFrom": source}],
-            "excludeFromLoadBalancers": null,
-            "kubelet": {"config": {"serverTLSBootstrap": null}},
-        }),
-    )?;
-    site.run(&format!("{UP} -f flannel.yaml"))?;
+    site.run("seedbed render -f cluster.yaml -o out && awk 'FNR == 1 { print \"---\" } 1' out/*/expanded.yaml >cluster.yaml")?;
+    site.change(&flannel_from_a_config_map()?)?;
+    site.run(UP)?;
     start_application(site)?;
 
     without_failed_calls(site, || {
@@ -106,7 +92,7 @@ pub fn load_balancers(site: &Site) -> Result<()> {
         site.run("kubectl get nodes -o name -l node.kubernetes.io/exclude-from-external-load-balancers | wc -l")
     };
     ensure!(excluded()? == "3", "the default has changed");
-    edit(site, &json!({"excludeFromLoadBalancers": false}))?;
+    site.change(&behind_load_balancers())?;
     site.run(UP_AGREED)?;
     ensure!(excluded()? == "0");
     Ok(())
@@ -114,10 +100,7 @@ pub fn load_balancers(site: &Site) -> Result<()> {
 
 pub fn dual_stack(site: &Site) -> Result<()> {
     site.run("seedbed init ubuntu@10.0.0.11 --worker ubuntu@10.0.0.12 --network 10.0.0.0/24 >cluster.yaml && fit-to-testbed cluster.yaml")?;
-    edit(
-        site,
-        &json!({"network": {"podCIDRs": ["10.42.0.0/16", "fd00:42::/56"], "serviceCIDRs": ["10.43.0.0/16", "fd00:43::/112"]}}),
-    )?;
+    site.change(&both_families())?;
     site.run(UP)?;
     start_application(site)?;
     let addresses = site.run("kubectl get pods -l app=web -o jsonpath={..podIPs[*].ip}")?;
@@ -131,3 +114,34 @@ pub fn dual_stack(site: &Site) -> Result<()> {
     }
     super::metrics::are_served(site)
 }
+
+fn flannel_from_a_config_map() -> Result<Edit> {
+    let mut earlier = Manifest::read(&checkout().join("tests/formats/4/cluster.yaml"))?;
+    let source = json!({"configMapKeyRef": {"name": "prod-network", "key": "flannel.yaml"}});
+    let spec = json!({
+        "preset": null,
+        "addons": [{"name": "network", "contentFrom": source}],
+        "excludeFromLoadBalancers": null,
+        "kubelet": {"config": {"serverTLSBootstrap": null}},
+    });
+    // What the preset would have supplied, and the schema asks for.
+    let expanded = Edit::of(Base::Init).spec(json!({"replicas": 3, "agent": {"enabled": true}}));
+    Ok(Edit::of(Base::Init)
+        .after(expanded)
+        .spec(spec)
+        .with_object(earlier.object("ConfigMap")?.take()))
+}
+
+fn behind_load_balancers() -> Edit {
+    Edit::of(Base::Init).spec(json!({"excludeFromLoadBalancers": false}))
+}
+
+fn both_families() -> Edit {
+    Edit::of(Base::Init).spec(json!({"network": {"podCIDRs": ["10.42.0.0/16", "fd00:42::/56"], "serviceCIDRs": ["10.43.0.0/16", "fd00:43::/112"]}}))
+}
+
+validate![
+    flannel_from_a_config_map()?,
+    behind_load_balancers(),
+    both_families()
+];

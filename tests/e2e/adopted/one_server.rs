@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use serde_json::json;
 use testbed::servers::Servers;
 use testbed::wait::block_until;
 
-use super::{ADMIN, ADOPT, LOOK, PLANS};
-use crate::endpoints::{add_servers, with_endpoint};
-use crate::site::Site;
+use super::{ADMIN, ADOPT, LOOK, PLANS, without_approvals};
+use crate::endpoints::two_more_servers;
+use crate::site::{Site, UP_AGREED};
 use crate::stage::{MACHINES_LIMIT, tell, version};
 
 /// Adoption brings the cluster back, and kubeadm can then take it over again.
@@ -55,9 +56,8 @@ pub fn expired_certificates(site: &Site) -> Result<()> {
 /// It grows to three servers, and then does without the first one.
 pub fn growth(site: &Site) -> Result<()> {
     let servers = &site.servers.servers;
-    site.run(&format!(
-        "{LOOK} && {ADOPT} && sed -i 's/approval: Manual/approval: Automatic/' cluster.yaml"
-    ))?;
+    site.run(&format!("{LOOK} && {ADOPT}"))?;
+    site.change(&without_approvals("ControlPlane").and(without_approvals("NodePool")))?;
     for server in &servers[2..] {
         Servers::install_programs(server)?;
         // This cluster has no network plugin that would do it.
@@ -70,11 +70,11 @@ pub fn growth(site: &Site) -> Result<()> {
             "mkdir -p /etc/cni/net.d && echo '{own}' >/etc/cni/net.d/10-pods.conflist"
         ))?;
     }
-    site.run(&format!(
-        "{} && {}",
-        add_servers([3, 4]),
-        with_endpoint("{host: 10.0.0.11, nodeLocal: {}}")
+    site.change(&two_more_servers(
+        [3, 4],
+        json!({"host": "10.0.0.11", "nodeLocal": {}}),
     ))?;
+    site.run(UP_AGREED)?;
     site.awaits(
         "{.status.etcdMembers} {.status.published.previousEndpoint.retired}",
         "3/3 true",

@@ -4,12 +4,14 @@ use std::fs;
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
-use serde_json::json;
+use serde_json::{Value, json};
 use testbed::s3::S3;
 use testbed::stage::Stage;
 use testbed::wait::block_until;
 
-use super::{ADOPT, LOOK, PLAN, patch};
+use super::{ADOPT, LOOK, PLAN, without_approvals};
+use crate::edits;
+use crate::manifest::{Base, Edit};
 use crate::site::{CONTROL_PLANE, Site};
 use crate::stage::{MACHINES_LIMIT, tell};
 
@@ -20,13 +22,9 @@ pub fn separate_seed(site: &Site) -> Result<()> {
     fs::copy(seed.access().admin_kubeconfig(), laptop.file("/root/seed"))?;
     let outside = |line: &str| site.run(&format!("export KUBECONFIG=seed; {line}"));
     // The operator of this seed has no image that a machine could pull.
-    let image = format!(
-        "seedbed.invalid/seedbed:{}-$(sha256sum </usr/local/bin/seedbed | head -c 12)",
-        env!("CARGO_PKG_VERSION")
-    );
-    site.run(&format!(
-        r#"{LOOK} && sed -i "s|^  agent:|&\n    image: {image}|" cluster.yaml"#
-    ))?;
+    let hash = site.run("sha256sum </usr/local/bin/seedbed | head -c 12")?;
+    site.run(LOOK)?;
+    site.change(&local_agent_image(&hash))?;
     let began = Instant::now();
     site.run(&format!("{ADOPT} --seed seed"))?;
     tell(
@@ -41,13 +39,9 @@ pub fn separate_seed(site: &Site) -> Result<()> {
         (laptop.address(), 9000).into(),
     )?;
     let recipient = site.run("age-keygen -o identity 2>/dev/null && age-keygen -y identity")?;
-    let backup = json!({"s3": s3.spec(), "recipients": [recipient]});
     fs::write(laptop.file("/root/s3.json"), s3.secret().to_string())?;
     outside("kubectl -n clusters apply -f s3.json")?;
-    outside(&patch(
-        CONTROL_PLANE,
-        &json!({"backup": backup, "rollout": {"approval": "Automatic"}}),
-    ))?;
+    site.patch_in("seed", CONTROL_PLANE, &backups(&s3.spec(), &recipient))?;
     outside(&format!(
         "kubectl -n clusters wait {CONTROL_PLANE} --for condition=BackedUp --timeout=3m"
     ))?;
@@ -94,3 +88,21 @@ pub fn separate_seed(site: &Site) -> Result<()> {
         .shell_output("grep -q 'client-key: .*client-current.pem' /etc/kubernetes/kubelet.conf")
         .map(drop)
 }
+
+fn local_agent_image(hash: &str) -> Edit {
+    let agent = json!({"agent": {"image": format!("seedbed.invalid/seedbed:{}-{hash}", env!("CARGO_PKG_VERSION"))}});
+    Edit::of(Base::Adopted)
+        .spec(agent.clone())
+        .spec_of("NodePool", agent)
+}
+
+fn backups(s3: &Value, recipient: &str) -> Edit {
+    Edit::of(Base::Adopted)
+        .spec(json!({"backup": {"s3": s3, "recipients": [recipient]}}))
+        .and(without_approvals("ControlPlane"))
+}
+
+validate![
+    local_agent_image("0123456789ab"),
+    backups(&edits::example_bucket(), edits::EXAMPLE_RECIPIENT)
+];

@@ -3,10 +3,12 @@
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
+use serde_json::json;
 use testbed::by_kubeadm;
 use testbed::clients::{Changes, Load, SOME};
 
 use super::{ADMIN, ADOPT, LOOK, PLANS};
+use crate::manifest::{Base, Edit, append};
 use crate::site::Site;
 use crate::stage::{tell, version};
 
@@ -31,16 +33,14 @@ pub fn refusals(site: &Site) -> Result<()> {
     ensure!(!manifest.contains("disabled"), "it leaves an addon out");
 
     site.refuses("seedbed adopt -f cluster.yaml </dev/null", &["--yes"])?;
-    let edited = |edit: &str| format!("sed '{edit}' cluster.yaml | seedbed adopt -f - --yes");
-    site.refuses(&edited("s/300Mi/400Mi/"), &["resources/requests/memory"])?;
-    site.refuses(
-        &edited(r"s/^  - name: server-2$/&\n    taints: []/"),
-        &["server-2: its Node has other taints"],
-    )?;
-    site.refuses(
-        &edited("s/ubuntu@10.0.0.14/nobody@10.0.0.14/"),
-        &["server-4: `ssh nobody@10.0.0.14` failed"],
-    )?;
+    for (edit, cause) in [
+        (more_memory(), "resources/requests/memory"),
+        (no_taints(), "server-2: its Node has other taints"),
+        (other_user(), "server-4: `ssh nobody@10.0.0.14` failed"),
+    ] {
+        site.write_manifest("edited.yaml", &edit)?;
+        site.refuses("seedbed adopt -f - --yes <edited.yaml", &[cause])?;
+    }
     let (server, key) = (site.server(2), "/etc/kubernetes/pki/etcd/ca.key");
     server.shell_output(&format!("mv {key} /root/key"))?;
     site.refuses(ADOPT, &[&format!("server-2: has no {key}")])?;
@@ -136,3 +136,22 @@ impl Snapshot {
         Ok(())
     }
 }
+
+fn more_memory() -> Edit {
+    let container =
+        json!({"name": "kube-apiserver", "resources": {"requests": {"memory": "400Mi"}}});
+    let patch = json!({"target": "kube-apiserver", "patch": json!({"spec": {"containers": [container]}}).to_string()});
+    Edit::of(Base::Adopted).modify_spec(move |spec| append(&mut spec["patches"], patch.clone()))
+}
+
+fn no_taints() -> Edit {
+    Edit::of(Base::Adopted).modify_spec(|spec| spec["machines"][1]["taints"] = json!([]))
+}
+
+fn other_user() -> Edit {
+    Edit::of(Base::Adopted).modify_spec_of("NodePool", |spec| {
+        spec["machines"][0]["ssh"]["destination"] = json!("nobody@10.0.0.14");
+    })
+}
+
+validate![more_memory(), no_taints(), other_user()];

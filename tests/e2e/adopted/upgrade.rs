@@ -4,18 +4,16 @@ use anyhow::{Result, ensure};
 use serde_json::json;
 use testbed::wait::block_until;
 
-use super::{ADOPT, LOOK, PLAN, PLANS, patch};
+use super::{ADOPT, LOOK, PLAN, PLANS, without_approvals};
+use crate::manifest::{Base, Edit};
 use crate::site::{CONTROL_PLANE, POOL, Site};
 use crate::stage::{MACHINES_LIMIT, version};
 
 pub fn upgrade_after_adoption(site: &Site) -> Result<()> {
     site.run(&format!("{LOOK} && {ADOPT} && {PLANS}"))?;
-    let rollout = json!({"approval": "Automatic"});
-    site.run(&patch(POOL, &json!({"rollout": rollout})))?;
-    let source = json!({"manual": null, "url": {"template": "https://198.18.0.3/kubelet"}});
     let version = version()?;
-    let spec = json!({"version": version, "kubelet": {"source": source}, "rollout": rollout});
-    site.run(&patch(CONTROL_PLANE, &spec))?;
+    site.patch(POOL, &without_approvals("NodePool"))?;
+    site.patch(CONTROL_PLANE, &upgrade(&version))?;
     block_until("the hold for containerd 1.6", MACHINES_LIMIT, || {
         let (_, said) = site.attempt(PLAN)?;
         ensure!(said.contains("needs containerd"), "{said}");
@@ -29,3 +27,12 @@ pub fn upgrade_after_adoption(site: &Site) -> Result<()> {
     let edit = format!("grep -e {version} {manifest} && grep gc-threshold=100 {manifest}");
     site.servers.servers[2].shell_output(&edit).map(drop)
 }
+
+fn upgrade(version: &str) -> Edit {
+    let source = json!({"manual": null, "url": {"template": "https://198.18.0.3/kubelet"}});
+    Edit::of(Base::Adopted)
+        .spec(json!({"version": version, "kubelet": {"source": source}}))
+        .and(without_approvals("ControlPlane"))
+}
+
+validate![upgrade(&version()?)];

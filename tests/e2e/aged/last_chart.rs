@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use testbed::agent;
 use testbed::wait::block_until;
 
-use super::last_release::{KEYS, LAST_FORMAT, RUNNING, take_the_fixes, wait_for_new_agents};
+use super::last_release::{KEYS, RUNNING, take_the_fixes, wait_for_new_agents};
 use crate::site::Site;
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads::{application_works, start_application, without_failed_calls};
@@ -46,7 +46,7 @@ pub fn new_chart(site: &Site) -> Result<()> {
 
 /// Server 4 is the seed, and the others run a cluster with an application.
 fn found(site: &Site) -> Result<()> {
-    super::bring_earlier(site, LAST_FORMAT)?;
+    super::bring_earlier(site)?;
     in_seed(
         site,
         "./earlier init ubuntu@10.0.0.14 --name seed --without metrics-server >seed.yaml; fit-to-testbed seed.yaml

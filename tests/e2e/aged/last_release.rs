@@ -1,4 +1,4 @@
-//! Clusters of the last releases are upgraded as the manual says, or by a restore.
+//! Clusters of the last release are upgraded as the manual says, or by a restore.
 
 use anyhow::{Result, ensure};
 use serde_json::Value;
@@ -18,13 +18,11 @@ pub const RUNNING: &str = "kubectl get nodes -o jsonpath={..metadata.uid}
     kubectl get pods -o jsonpath={..containerID}
     kubectl -n kube-system get pods -l 'component in (etcd, kube-apiserver)' -o jsonpath={..containerID}";
 
-pub const LAST_FORMAT: &str = "6";
-
 const RESTORE: &str = "seedbed restore -f cluster.yaml --backup before --yes";
 
-/// The README's cluster, as 0.4.0 has made it.
+/// The README's cluster, as the last release has made it.
 pub fn new_seedbed(site: &Site) -> Result<()> {
-    found(site, LAST_FORMAT)?;
+    found(site)?;
     let script = format!("set -eo pipefail\n{KEYS}\n{RUNNING}");
     let kept = || anyhow::Ok([members(site)?, site.run(&script)?]);
     let before = kept()?;
@@ -45,17 +43,17 @@ pub fn new_seedbed(site: &Site) -> Result<()> {
     is_healthy(site)
 }
 
-/// The laptop has the new CLI, and a cluster of 0.2.0 needs a restore before it was upgraded.
+/// The laptop has the new CLI, and the cluster needs a restore before it was upgraded.
 pub fn restore_by_new_seedbed(site: &Site) -> Result<()> {
-    found(site, "4")?;
+    found(site)?;
     site.run(RESTORE)?;
     has_new_agents(site)?;
     take_the_fixes(|script| site.run(script))?;
     is_healthy(site)
 }
 
-fn found(site: &Site, format: &str) -> Result<()> {
-    super::bring_earlier(site, format)?;
+fn found(site: &Site) -> Result<()> {
+    super::bring_earlier(site)?;
     let init = init_with_a_worker()?.replacen("seedbed", "./earlier", 1);
     site.run(&format!("{init} && ./earlier up -f cluster.yaml"))?;
     start_application(site)?;

@@ -8,7 +8,9 @@ use testbed::images;
 use testbed::machine::Machine;
 
 use crate::cluster::soon;
+use crate::edits;
 use crate::kubelet::CALL;
+use crate::manifest::{Base, Edit};
 use crate::rescue;
 use crate::site::{CONTROL_PLANE, Site};
 use crate::stage::{tell, version};
@@ -55,8 +57,10 @@ pub fn restore_with_old_files(site: &Site) -> Result<()> {
     if site.get(CONTROL_PLANE)?["spec"]["version"] != version()? {
         upgrade(site)?;
     }
-    let older = json!({"spec": {"version": format!("v{PREVIOUS_RELEASE}")}});
-    site.write_manifest("older.yaml", &[("ControlPlane", &older)])?;
+    site.write_manifest(
+        "older.yaml",
+        &edits::version(&format!("v{PREVIOUS_RELEASE}")),
+    )?;
     let lost = &site.servers.servers[..2];
     lost.iter().try_for_each(Machine::power_off)?;
     let restore = "seedbed restore -f older.yaml --yes --lost server-1 --lost server-2";
@@ -71,11 +75,8 @@ fn upgrade(site: &Site) -> Result<()> {
     let archive = site.state.join("kubelet.tar");
     images::kubelet::write(&archive)?;
     site.server(4).import_images(&archive)?;
-    site.edit(
-        &["NodePool"],
-        &json!({"kubelet": {"source": images::kubelet::source()}}),
-    )?;
-    site.edit(&["ControlPlane"], &json!({"version": version()?}))?;
+    site.edit(&kubelet_from_an_image())?;
+    site.edit(&edits::version(&version()?))?;
     site.awaits_release(&version()?)
 }
 
@@ -85,3 +86,12 @@ fn of_pods(site: &Site, label: &str, field: &str) -> Result<String> {
         "kubectl -n kube-system get pods -l {label} -o jsonpath={{..containerStatuses[*].{field}}}"
     ))
 }
+
+fn kubelet_from_an_image() -> Edit {
+    Edit::of(Base::Init).spec_of(
+        "NodePool",
+        json!({"kubelet": {"source": images::kubelet::source()}}),
+    )
+}
+
+validate![kubelet_from_an_image()];

@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use testbed::machine::Machine;
 
-use crate::endpoints::replace_servers;
+use crate::endpoints::other_servers;
 use crate::rescue::{commands_of_the_manual, interrupted, is_whole, with_only_ssh};
 use crate::site::Site;
 use crate::stage::tell;
@@ -46,7 +46,7 @@ pub fn all_servers_lost(site: &Site) -> Result<()> {
     site.servers.servers[..3]
         .iter()
         .try_for_each(Machine::power_off)?;
-    site.run(&replace_servers("10.0.0.1N"))?;
+    site.change(&other_servers("10.0.0.1N"))?;
     with_only_ssh(site, || {
         site.refuses(&format!("{restore} --yes"), &["--backup"])?;
         interrupted(site, &format!("{restore} --backup offsite --yes"), |_| {

@@ -1,8 +1,6 @@
 //! Backups as companies have them: through a proxy into a bucket with Object Lock, and to a Service. The cluster has the etcd
 //! of Kubernetes 1.34.0, whose image lacks `etcdutl`.
 
-use std::fs;
-
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 use testbed::build::{self, Component};
@@ -11,6 +9,8 @@ use testbed::s3::{self, S3};
 use testbed::servers::Servers;
 use testbed::wait::block_until;
 
+use crate::edits;
+use crate::manifest::{Base, Edit};
 use crate::site::{Site, UP_AGREED};
 use crate::stage::MACHINES_LIMIT;
 
@@ -96,13 +96,18 @@ fn make_locked_bucket(site: &Site, server: &S3) -> Result<String> {
 /// Has `up` give the cluster this bucket, and waits for a backup in it.
 fn backs_up(site: &Site, server: &S3, bucket: &Value) -> Result<()> {
     site.run("cp first.yaml cluster.yaml")?;
-    let patch = json!({"spec": {"backup": {"s3": bucket}, "etcd": {"imageTag": "3.6.4-0"}}});
-    site.write_manifest("cluster.yaml", &[("ControlPlane", &patch)])?;
-    let manifest = site.servers.laptop.file("/root/cluster.yaml");
-    let text = fs::read_to_string(&manifest)?;
-    fs::write(manifest, format!("{text}---\n{}\n", server.secret()))?;
+    site.change(&bucket_and_older_etcd(bucket).with_object(server.secret()))?;
     site.run(UP_AGREED)?;
     block_until("a backup", MACHINES_LIMIT, || {
         site.run("seedbed backup now").map(drop)
     })
 }
+
+fn bucket_and_older_etcd(bucket: &Value) -> Edit {
+    Edit::of(Base::Init)
+        .after(edits::version("v1.34.0"))
+        .and(edits::bucket(bucket))
+        .spec(json!({"etcd": {"imageTag": "3.6.4-0"}}))
+}
+
+validate![bucket_and_older_etcd(&edits::example_bucket())];

@@ -1,8 +1,10 @@
 //! `up` says why it waits.
 
 use anyhow::{Result, ensure};
+use serde_json::json;
 use testbed::wait::{Hopeless, block_until};
 
+use crate::manifest::{Base, Edit};
 use crate::site::{Site, UP_AGREED};
 use crate::stage::{MACHINES_LIMIT, tell, version};
 use crate::workloads::{init_with_a_worker, start_application};
@@ -10,10 +12,8 @@ use crate::workloads::{init_with_a_worker, start_application};
 /// Each server has a fault that the checks cannot see, or that comes after them. Once these are mended, kube-proxy crashes as it does without
 /// `nf_conntrack`: a container may not size that table.
 pub fn failed_founding(site: &Site) -> Result<()> {
-    let init = init_with_a_worker()?;
-    site.run(&format!(
-        "{init} && grep -v -e kubeProxy: -e maxPerCore cluster.yaml >crashing.yaml"
-    ))?;
+    site.run(&init_with_a_worker()?)?;
+    site.write_manifest("crashing.yaml", &sized_conntrack_table())?;
     let image = format!("registry.k8s.io/kube-apiserver:{}", version()?);
     let ctr = "/usr/local/bin/ctr -n k8s.io images";
     let drop_in = "/etc/systemd/system/containerd.service.d/without.conf";
@@ -76,3 +76,13 @@ pub fn failed_founding(site: &Site) -> Result<()> {
     site.run("kubectl -n kube-system get deployment coredns -o jsonpath={.status.readyReplicas} | grep .")?;
     start_application(site)
 }
+
+fn sized_conntrack_table() -> Edit {
+    let fitted = Edit::of(Base::Init)
+        .spec(json!({"kubeProxy": {"config": {"conntrack": {"maxPerCore": 0}}}}));
+    Edit::of(Base::Init)
+        .after(fitted)
+        .spec(json!({"kubeProxy": null}))
+}
+
+validate![sized_conntrack_table()];

@@ -8,6 +8,7 @@ use testbed::build::{self, NEXT_CONTAINERD};
 use testbed::servers::APPROVE;
 use testbed::wait::block_until;
 
+use crate::manifest::{Base, Edit};
 use crate::site::{CONTROL_PLANE, Site, UP_AGREED};
 use crate::stage::MACHINES_LIMIT;
 
@@ -22,13 +23,12 @@ pub fn checksum_files(site: &Site) -> Result<()> {
     let mirror = &site.servers.jump;
     let next = build::containerd_of(NEXT_CONTAINERD)?;
     fs::copy(next, mirror.file("/srv/mirror/next"))?;
-    let download = |version: &str, file: &str| json!({"version": version, "template": format!("https://198.18.0.3/{file}"), "sha256": null});
-    let spec = |programs| json!({"machineConfig": {"installation": programs}});
-    let first = spec(json!({
-        "containerd": download("2.3.3", "containerd"), "runc": download("1.4.2", "runc"), "cniPlugins": download("1.9.0", "cniPlugins"),
-    }));
     site.run("seedbed init ubuntu@10.0.0.11 --without metrics-server >cluster.yaml && fit-to-testbed cluster.yaml")?;
-    site.write_manifest("cluster.yaml", &[("ControlPlane", &json!({"spec": first}))])?;
+    site.change(
+        &unknown_release("containerd", "2.3.3", "containerd")
+            .and(unknown_release("runc", "1.4.2", "runc"))
+            .and(unknown_release("cniPlugins", "1.9.0", "cniPlugins")),
+    )?;
 
     mirror.shell_output(&format!("{PUBLISH} && echo >>runc"))?;
     site.refuses(
@@ -40,8 +40,7 @@ pub fn checksum_files(site: &Site) -> Result<()> {
     ))?;
     site.run(UP_AGREED)?;
 
-    let containerd = download(NEXT_CONTAINERD, "next");
-    site.edit(&["ControlPlane"], &spec(json!({"containerd": containerd})))?;
+    site.edit(&unknown_release("containerd", NEXT_CONTAINERD, "next"))?;
     approve(site)?;
     let (_, why) = site.awaits_failure(CONTROL_PLANE)?;
     ensure!(why.contains("next.sha256sum does not match"), "{why}");
@@ -59,3 +58,14 @@ pub fn checksum_files(site: &Site) -> Result<()> {
 fn approve(site: &Site) -> Result<()> {
     block_until("the question", MACHINES_LIMIT, || site.run(APPROVE)).map(drop)
 }
+
+fn unknown_release(program: &str, version: &str, file: &str) -> Edit {
+    let download = json!({"version": version, "template": format!("https://198.18.0.3/{file}"), "sha256": null});
+    Edit::of(Base::Init).spec(json!({"machineConfig": {"installation": {program: download}}}))
+}
+
+validate![
+    unknown_release("containerd", NEXT_CONTAINERD, "next"),
+    unknown_release("runc", "1.4.2", "runc"),
+    unknown_release("cniPlugins", "1.9.0", "cniPlugins"),
+];

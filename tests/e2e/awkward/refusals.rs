@@ -10,6 +10,8 @@ use testbed::rootfs::addons::FLANNEL;
 use testbed::servers::Servers;
 use testbed::wait::{Hopeless, block_until};
 
+use crate::edits;
+use crate::manifest::{Base, Edit};
 use crate::site::Site;
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads;
@@ -237,9 +239,9 @@ fn serve_registry_and_proxy(jump: &Machine) -> Result<()> {
 
 /// All founders are set up with an argument with which no API server starts. Returns what `up` has said.
 fn fails_once(site: &Site) -> Result<String> {
-    let argument = r"\n    - {name: max-requests-inflight, value: '-1'}";
+    site.write_manifest("wrong.yaml", &edits::fatal_argument())?;
     site.run(&format!(
-        r#"sed "s/^  addons:/  apiServer:\n    extraArgs:{argument}\n&/" cluster.yaml >wrong.yaml; {} >said 2>&1 & echo $! >pid"#,
+        "{} >said 2>&1 & echo $! >pid",
         with_password("up -f wrong.yaml")
     ))?;
     block_until("up to name the argument", MACHINES_LIMIT, || {
@@ -260,9 +262,7 @@ fn fails_once(site: &Site) -> Result<String> {
 fn joins_another_cluster(site: &Site) -> Result<()> {
     let reset = with_password("reset prod-workers server-4 -n clusters --yes");
     site.run(&reset)?;
-    let addons = ["policies", "metrics"].map(|name| json!({"name": name, "disabled": true}));
-    let only_flannel = json!({"spec": {"addons": addons}});
-    site.write_manifest("flannel.yaml", &[("ControlPlane", &only_flannel)])?;
+    site.write_manifest("flannel.yaml", &only_flannel())?;
     site.run("seedbed render -f flannel.yaml -o rendered")?;
     site.run("sed -n '/^# The names and the selector/,$p' rendered/controlplane-prod/workload-objects.yaml >plugin.yaml && yes '# A long manifest.' | head -n 99999 >>plugin.yaml")?;
     let init = with_password(
@@ -279,3 +279,10 @@ fn joins_another_cluster(site: &Site) -> Result<()> {
     ensure!(address == "10.0.0.14", "{address}");
     site.refuses(&reset, &["belongs to another cluster"])
 }
+
+fn only_flannel() -> Edit {
+    let addons = ["policies", "metrics"].map(|name| json!({"name": name, "disabled": true}));
+    Edit::of(Base::Init).spec(json!({"addons": addons}))
+}
+
+validate![only_flannel()];

@@ -7,6 +7,7 @@ use testbed::wait::block_until;
 
 use crate::cluster::Cluster;
 use crate::faults::trial::{LIMIT, Trial};
+use crate::manifest::{Base, Edit};
 use crate::pods::wait_addons;
 use crate::reprovision::wait_idle;
 
@@ -32,7 +33,7 @@ pub fn corefile_is_edited(trial: &mut Trial<'_>) -> Result<()> {
     ensure!(edited != original, "{original}");
     set_corefile(cluster, &edited)?;
 
-    let before = trial.edit_spec(|spec| spec["coreDNS"]["imageTag"] = json!(NEXT))?;
+    let before = trial.edit_spec(&next_core_dns())?;
     block_until("a new pod to fail beside an old one", LIMIT, || {
         let list = cluster.get(&format!("{CORE}/pods?labelSelector=k8s-app%3Dkube-dns"))?;
         let pods = list["items"].as_array().context("no pods")?;
@@ -89,13 +90,13 @@ pub fn kube_proxy_is_replaced(trial: &mut Trial<'_>) -> Result<()> {
     let uid = || daemon_set(&["get", "--ignore-not-found", "-o=jsonpath={.metadata.uid}"]);
     wait_addons(cluster)?;
     let first = uid()?;
-    let before = trial.edit_spec(|spec| spec["kubeProxy"]["disabled"] = json!(true))?;
+    let before = trial.edit_spec(&disabled("kubeProxy"))?;
     wait_disabled(cluster, 1)?;
     ensure!(uid()? == first, "kube-proxy was removed");
 
     daemon_set(&["delete"])?;
     // Only so that the operator applies all objects now, and not in five minutes.
-    trial.edit_spec(|spec| spec["coreDNS"]["disabled"] = json!(true))?;
+    trial.edit_spec(&disabled("coreDNS"))?;
     wait_disabled(cluster, 2)?;
     ensure!(uid()?.is_empty(), "kube-proxy has come back");
 
@@ -112,3 +113,13 @@ fn wait_disabled(cluster: &Cluster<'_>, count: usize) -> Result<()> {
     })?;
     wait_idle(cluster, LIMIT)
 }
+
+fn next_core_dns() -> Edit {
+    Edit::of(Base::Demo).spec(json!({"coreDNS": {"imageTag": NEXT}}))
+}
+
+fn disabled(addon: &str) -> Edit {
+    Edit::of(Base::Demo).spec(json!({addon: {"disabled": true}}))
+}
+
+validate![next_core_dns(), disabled("kubeProxy"), disabled("coreDNS")];

@@ -12,7 +12,8 @@ use serde_json::json;
 use crate::faults::agents::kill;
 use crate::faults::trial::{LIMIT, Trial};
 use crate::kills;
-use crate::reprovision::{edit, wait_idle};
+use crate::manifest::{Base, Edit};
+use crate::reprovision::wait_idle;
 use crate::stage::{self, MachineStage, tell};
 
 const NAME: &str = "deaths";
@@ -27,20 +28,7 @@ fn machines_change_although_their_agents_die_at_random_moments() {
 
 fn changed(stage: &MachineStage, seed: u64) -> Result<()> {
     let mut trial = Trial::found(stage, NAME)?;
-    // Otherwise, the kubelet starts a pod that ends again and again only every five minutes.
-    for (field, value) in [
-        ("featureGates", json!({"KubeletCrashLoopBackOffMax": true})),
-        (
-            "crashLoopBackOff",
-            json!({"maxContainerRestartPeriod": "1s"}),
-        ),
-    ] {
-        let path = format!("/spec/kubelet/config/{field}");
-        edit(
-            &trial.cluster,
-            &json!({"op": "add", "path": path, "value": value}),
-        )?;
-    }
+    trial.cluster.edit(&no_backoff())?;
     wait_idle(&trial.cluster, LIMIT)?;
     let before = files(&trial)?;
     let (mut random, mut changes) = (StdRng::seed_from_u64(seed), 0);
@@ -72,3 +60,11 @@ fn files(trial: &Trial<'_>) -> Result<BTreeSet<String>> {
     }
     Ok(files)
 }
+
+/// Otherwise, the kubelet starts a pod that ends again and again only every five minutes.
+fn no_backoff() -> Edit {
+    let config = json!({"featureGates": {"KubeletCrashLoopBackOffMax": true}, "crashLoopBackOff": {"maxContainerRestartPeriod": "1s"}});
+    Edit::of(Base::Demo).spec(json!({"kubelet": {"config": config}}))
+}
+
+validate![no_backoff()];

@@ -11,10 +11,12 @@ use testbed::mirror::Mirror;
 use testbed::stage::condition_of;
 use testbed::wait::block_until;
 
+use crate::edits;
 use crate::faults::trial::{LIMIT, Trial, image_of};
-use crate::kubelet::{set_max_pods, started};
+use crate::kubelet::{max_pods, started};
+use crate::manifest::{Base, Edit};
 use crate::membership::leader;
-use crate::reprovision::{edit, wait_failed};
+use crate::reprovision::wait_failed;
 use crate::stage::version;
 
 /// The network plugin's configuration, without which a Node is not Ready.
@@ -52,7 +54,7 @@ pub fn nothing_runs_from_var(trial: &mut Trial<'_>) -> Result<()> {
     machine.shell_output(&format!(
         "mount --bind {folder} {folder} && mount -o remount,bind,noexec {folder}"
     ))?;
-    set_max_pods(&trial.cluster, 98)?;
+    trial.cluster.edit(&max_pods(98))?;
     let (taken_back, why) = wait_failed(&trial.cluster, LIMIT)?;
     ensure!(taken_back == machine.name(), "{taken_back}: {why}");
     ensure!(why.contains("journalctl -u seedbed-kubelet"), "{why}");
@@ -102,22 +104,35 @@ fn from_mirror(trial: &Trial<'_>, mut url: Value, texts: &[&str]) -> Result<()> 
         machines.map(|machine| machine.exec(&find)).collect()
     };
     let first = (programs()?, started(&trial.machines)?);
-    let (next, pinned) = (next_patch()?, pinned_images()?);
-    trial.edit_spec(|spec| {
-        if spec["version"] != next {
-            let others = spec["patches"].as_array().cloned().unwrap_or_default();
-            spec["patches"] = json!([pinned, others].concat());
-            spec["version"] = json!(next);
-        }
-        spec["kubelet"]["source"] = json!({"url": url});
-    })?;
+    trial.cluster.edit(&next_kubelet(&url)?)?;
     let (_, why) = wait_failed(&trial.cluster, LIMIT)?;
     ensure!(texts.iter().all(|text| why.contains(text)), "{why}");
     let now = (programs()?, started(&trial.machines)?);
     ensure!(now == first, "before: {first:#?}, now: {now:#?}");
-    // Without a source, the kubelets stay.
-    let source = json!({"op": "remove", "path": "/spec/kubelet/source"});
-    edit(&trial.cluster, &source)
+    trial.cluster.edit(&without_source()?)
+}
+
+fn next_kubelet(url: &Value) -> Result<Edit> {
+    let next = next_patch()?;
+    let pinned = pinned_images()?;
+    let release = Edit::of(Base::Demo)
+        .after(edits::agents().and(edits::in_place()))
+        .modify_spec(move |spec| {
+            if spec["version"] != next {
+                let others = spec["patches"].as_array().into_iter().flatten();
+                spec["patches"] = pinned.iter().chain(others).cloned().collect();
+                spec["version"] = json!(next);
+            }
+        });
+    Ok(release.spec(json!({"kubelet": {"source": {"url": url}}})))
+}
+
+/// Then the kubelets stay.
+fn without_source() -> Result<Edit> {
+    let earlier = next_kubelet(&json!({"template": "https://198.18.0.2/kubelet"}))?;
+    Ok(Edit::of(Base::Demo)
+        .after(earlier)
+        .spec(json!({"kubelet": {"source": null}})))
 }
 
 /// Patches that keep the present images, so that another patch release restarts no pod, and kubelets are next at once.
@@ -142,9 +157,14 @@ fn pinned_images() -> Result<Vec<Value>> {
 pub fn systemd_stands_still(trial: &mut Trial<'_>) -> Result<()> {
     let machine = Arc::clone(&trial.machines[0]);
     machine.signal_systemd(Signal::STOP)?;
-    set_max_pods(&trial.cluster, 97)?;
+    trial.cluster.edit(&max_pods(97))?;
     let (taken_back, why) = wait_failed(&trial.cluster, LIMIT)?;
     machine.signal_systemd(Signal::CONT)?;
     ensure!(taken_back == machine.name(), "{taken_back}: {why}");
     trial.approve()
 }
+
+validate![
+    next_kubelet(&json!({"template": "https://198.18.0.2/kubelet"}))?,
+    without_source()?
+];

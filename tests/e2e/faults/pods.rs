@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use testbed::firewall;
 use testbed::wait::block_until;
 
-use crate::faults::trial::{LIMIT, Trial, image_of, scheduler_patches};
+use crate::faults::trial::{LIMIT, Trial, image_of, scheduler_image};
 use crate::reprovision::wait_failed;
 
 /// Images that no registry has.
@@ -74,7 +74,7 @@ pub fn image_is_deleted(trial: &mut Trial<'_>) -> Result<()> {
 
 /// Gives the schedulers another image. Returns the spec from before.
 fn set_image(trial: &Trial<'_>, image: &str) -> Result<Value> {
-    trial.edit_spec(|spec| spec["patches"] = scheduler_patches(image))
+    trial.edit_spec(&scheduler_image(image))
 }
 
 /// F29. Nobody leads among the schedulers once the first machine is changed. No other machine begins before one of them leads.

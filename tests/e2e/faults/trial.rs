@@ -14,9 +14,11 @@ use testbed::stage::condition_of;
 use testbed::wait::block_until;
 
 use crate::cluster::{Cluster, soon};
+use crate::edits;
 use crate::journal::{is_at_work, last_change};
-use crate::renewal::bring_up_with;
-use crate::reprovision::{approve, edit, hash_to_approve, wait_idle};
+use crate::manifest::{Base, Edit};
+use crate::renewal::bring_up;
+use crate::reprovision::{approve, hash_to_approve, wait_idle};
 use crate::stage::{MachineStage, SEED_LIMIT, version};
 
 /// Longest wait for a change of three machines, one after another.
@@ -29,12 +31,22 @@ pub fn image_of(program: &str) -> Result<String> {
     Ok(format!("registry.k8s.io/{program}:{}", version()?))
 }
 
-/// `spec.patches` for schedulers with this image. With their probe, an agent gives up after two minutes instead of four.
-pub fn scheduler_patches(image: &str) -> Value {
+/// Gives the schedulers this image. With their probe, an agent gives up after two minutes instead of four.
+pub fn scheduler_image(image: &str) -> Edit {
     let probe = json!({"failureThreshold": 12});
     let container = json!({"name": "kube-scheduler", "image": image, "startupProbe": probe});
     let patch = json!({"spec": {"containers": [container]}}).to_string();
-    json!([{"target": "kube-scheduler", "patch": patch}])
+    Edit::of(Base::Demo).spec(json!({"patches": [{"target": "kube-scheduler", "patch": patch}]}))
+}
+
+/// Machines may be off for a while, and must not be replaced.
+fn patient() -> Edit {
+    edits::in_place().spec(json!({"etcd": {"nodeLoss": {"timeout": "1h"}}}))
+}
+
+fn scheduler_burst(burst: u32) -> Edit {
+    let argument = json!({"name": "kube-api-burst", "value": burst.to_string()});
+    Edit::of(Base::Demo).spec(json!({"scheduler": {"extraArgs": [argument]}}))
 }
 
 /// A control plane of three machines with agents, which change in place, and its operator.
@@ -53,13 +65,8 @@ pub struct Trial<'a> {
 impl<'a> Trial<'a> {
     pub fn found(stage: &'a MachineStage, name: &str) -> Result<Self> {
         let operator = stage.operator(REPLICAS[0])?;
-        let patches = scheduler_patches(&image_of("kube-scheduler")?);
-        let (cluster, machines) = bring_up_with(stage, name, |spec| {
-            spec["rollout"] = json!({"strategy": "InPlace"});
-            spec["patches"] = patches;
-            // Machines may be off for a while, and must not be replaced.
-            spec["etcd"]["nodeLoss"] = json!({"timeout": "1h"});
-        })?;
+        let edit = patient().and(scheduler_image(&image_of("kube-scheduler")?));
+        let (cluster, machines) = bring_up(stage, name, edit)?;
         wait_idle(&cluster, LIMIT)?;
         Ok(Self {
             members: cluster.member_ids()?,
@@ -84,27 +91,19 @@ impl<'a> Trial<'a> {
         self.changes += 1;
         let burst = 100 + self.changes;
         self.argument = format!("--kube-api-burst={burst}");
-        let scheduler =
-            json!({"extraArgs": [{"name": "kube-api-burst", "value": burst.to_string()}]});
-        edit(
-            &self.cluster,
-            &json!({"op": "add", "path": "/spec/scheduler", "value": scheduler}),
-        )
+        self.cluster.edit(&scheduler_burst(burst))
     }
 
-    /// Changes the spec in one write. Returns the spec from before.
-    pub fn edit_spec(&self, change: impl FnOnce(&mut Value)) -> Result<Value> {
+    /// Returns the spec from before.
+    pub fn edit_spec(&self, edit: &Edit) -> Result<Value> {
         let before = self.spec()?;
-        let mut spec = before.clone();
-        change(&mut spec);
-        self.set_spec(&spec)?;
+        self.cluster.edit(edit)?;
         Ok(before)
     }
 
-    /// Replaces the whole spec.
+    /// Goes back to an earlier spec.
     pub fn set_spec(&self, spec: &Value) -> Result<()> {
-        let operation = json!({"op": "replace", "path": "/spec", "value": spec});
-        edit(&self.cluster, &operation)
+        self.cluster.edit(&whole_spec(spec.clone()))
     }
 
     fn spec(&self) -> Result<Value> {
@@ -223,3 +222,16 @@ impl<'a> Trial<'a> {
         Ok(())
     }
 }
+
+fn whole_spec(earlier: Value) -> Edit {
+    Edit::of(Base::Demo)
+        .after(scheduler_burst(101))
+        .modify_spec(move |spec| *spec = earlier.clone())
+}
+
+validate![
+    scheduler_image(&image_of("kube-scheduler")?),
+    patient(),
+    scheduler_burst(101),
+    whole_spec(crate::stage::manifest("demo")?["spec"].take()),
+];

@@ -8,15 +8,13 @@ use testbed::stage::condition_of;
 use testbed::wait::block_until;
 
 use super::repository::{CONTROL_PLANE, KUBECTL, POOL, Repository, SERVERS};
+use crate::edits;
+use crate::manifest::{Base, Edit, items};
 use crate::stage::{MACHINES_LIMIT, tell};
 
 /// The preset's own argument stays beside it.
 pub fn argument(repository: &Repository<'_>) -> Result<()> {
-    let arguments = json!([{"name": "event-ttl", "value": "2h"}]);
-    repository.edit(
-        SERVERS,
-        &json!({"spec": {"apiServer": {"extraArgs": arguments}}}),
-    )?;
+    repository.edit(SERVERS, &event_ttl())?;
     block_until("the argument on all servers", MACHINES_LIMIT, || {
         let commands = repository.site.run(&format!("{KUBECTL} -n kube-system get pods -l component=kube-apiserver -o jsonpath={{..command}}"))?;
         let counts = ["--event-ttl=2h", "--shutdown-delay-duration=5s"]
@@ -39,7 +37,7 @@ pub fn backup_and_restore(repository: &Repository<'_>) -> Result<()> {
     let now = site.run(&format!(
         "{KUBECTL} create configmap before >/dev/null && sleep 1 && date -u +%FT%TZ"
     ))?;
-    repository.edit(SERVERS, &json!({"spec": {"backup": {"after": now}}}))?;
+    repository.edit(SERVERS, &backup_after(&now))?;
     let second = newest(&first)?;
     site.run(&format!("{KUBECTL} create configmap after"))?;
 
@@ -47,10 +45,7 @@ pub fn backup_and_restore(repository: &Repository<'_>) -> Result<()> {
         "clusters/staging/restore.yaml",
         "etcdrestores.seedbed.dev/staging-restore",
     );
-    let restore = json!({
-        "apiVersion": "seedbed.dev/v1alpha1", "kind": "EtcdRestore", "metadata": {"name": "restore"},
-        "spec": {"clusterRef": {"kind": "ControlPlane", "name": "cluster"}, "source": {"backup": {"name": second}}},
-    });
+    let restore = edits::restore("restore", "cluster", &json!({"backup": {"name": second}}));
     let kubelet = || {
         site.server(5)
             .shell_output("systemctl show -p InvocationID kubelet")
@@ -60,10 +55,7 @@ pub fn backup_and_restore(repository: &Repository<'_>) -> Result<()> {
     let hash = repository.awaits(name, "the plan", |found| {
         found["status"]["plan"].get("hash").cloned()
     })?;
-    repository.edit(
-        file,
-        &json!({"metadata": {"annotations": {"seedbed.dev/approve": hash}}}),
-    )?;
+    repository.edit(file, &annotated("seedbed.dev/approve", &hash))?;
     repository.awaits(name, "the restore", |found| {
         (found["status"]["phase"] == "Completed").then_some(())
     })?;
@@ -71,8 +63,10 @@ pub fn backup_and_restore(repository: &Repository<'_>) -> Result<()> {
         kubelet()? != old_kubelet,
         "the worker's kubelet has not restarted"
     );
-    let approved = json!({"metadata": {"annotations": {"seedbed.dev/delete-old-data": "true"}}});
-    repository.edit(file, &approved)?;
+    repository.edit(
+        file,
+        &annotated("seedbed.dev/delete-old-data", &json!("true")),
+    )?;
     repository.awaits(name, "the old data to go", |found| {
         found["status"]["recovery"]["oldDataOn"]
             .is_null()
@@ -118,15 +112,7 @@ pub fn stopped_kubelet(repository: &Repository<'_>) -> Result<()> {
 /// while that runs again.
 pub fn awkward_worker(repository: &Repository<'_>) -> Result<()> {
     let (site, server) = (repository.site, repository.site.server(6));
-    let pool = |address: &str, again: &str| {
-        let command = "echo run >>/root/runs; test -e /root/mended && sleep 20";
-        let pool = json!({
-            "apiVersion": "seedbed.dev/v1alpha1", "kind": "NodePool",
-            "metadata": {"name": "more", "annotations": {"seedbed.dev/protected": "true", "seedbed.dev/deliver-again": again}},
-            "spec": {"controlPlaneRef": {"name": "cluster"}, "machines": [{"name": "w-2", "address": address}], "machineConfig": {"preCommands": [command]}},
-        });
-        repository.add("more.yaml", &pool)
-    };
+    let pool = |address, again| repository.add("more.yaml", &awkward_pool(address, again));
     let more = "nodepools.seedbed.dev/staging-more";
     let runs = || {
         server
@@ -191,8 +177,42 @@ pub fn dead_server(repository: &Repository<'_>) -> Result<()> {
         ),
     );
     repository.finds(CONTROL_PLANE, "MachineDown", "declare it gone")?;
-    let machines = [2, 3, 4].map(
-        |number| json!({"name": format!("cp-{number}"), "address": format!("10.0.0.1{number}")}),
-    );
-    repository.edit(SERVERS, &json!({"spec": {"machines": machines}}))
+    repository.edit(SERVERS, &without_first_server())
 }
+
+fn event_ttl() -> Edit {
+    Edit::of(Base::Staging).argument("apiServer", "event-ttl", "2h")
+}
+
+pub fn backup_after(time: &str) -> Edit {
+    Edit::of(Base::Staging).spec(json!({"backup": {"after": time}}))
+}
+
+fn annotated(name: &str, value: &Value) -> Edit {
+    let restore = edits::restore("restore", "cluster", &json!({"survivors": {}}));
+    Edit::of(Base::Demo)
+        .after(restore)
+        .metadata_of("EtcdRestore", json!({"annotations": {name: value}}))
+}
+
+/// Its command fails until a file exists.
+fn awkward_pool(address: &str, again: &str) -> Edit {
+    let command = "echo run >>/root/runs; test -e /root/mended && sleep 20";
+    Edit::of(Base::Staging).with_object(json!({
+        "apiVersion": "seedbed.dev/v1alpha1", "kind": "NodePool",
+        "metadata": {"name": "more", "annotations": {"seedbed.dev/protected": "true", "seedbed.dev/deliver-again": again}},
+        "spec": {"controlPlaneRef": {"name": "cluster"}, "machines": [{"name": "w-2", "address": address}], "machineConfig": {"preCommands": [command]}},
+    }))
+}
+
+fn without_first_server() -> Edit {
+    Edit::of(Base::Staging).modify_spec(|spec| drop(items(&mut spec["machines"]).remove(0)))
+}
+
+validate![
+    event_ttl(),
+    backup_after(edits::EXAMPLE_TIME),
+    annotated("seedbed.dev/delete-old-data", &json!("true")),
+    awkward_pool("10.0.0.16", ""),
+    without_first_server(),
+];

@@ -7,7 +7,10 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use testbed::checkout;
 
+use super::commits::backup_after;
 use super::repository::Repository;
+use crate::edits;
+use crate::manifest::Manifest;
 use crate::site::{CONTROL_PLANE, Site};
 use crate::stage::tell;
 
@@ -143,10 +146,7 @@ fn back_up_a_marker(repository: &Repository<'_>) -> Result<Value> {
     let now = site.run(&format!(
         "{KUBECTL} create configmap marker >/dev/null && sleep 1 && date -u +%FT%TZ"
     ))?;
-    let patch = json!({"spec": {"backup": {"after": now}}});
-    site.run(&format!(
-        "kubectl -n clusters patch {CONTROL_PLANE} --type=merge -p '{patch}'"
-    ))?;
+    site.patch(CONTROL_PLANE, &backup_after(&now))?;
     repository.awaits(CONTROL_PLANE, "a second backup", |found| {
         newest(found).filter(|name| *name != first)
     })
@@ -155,13 +155,11 @@ fn back_up_a_marker(repository: &Repository<'_>) -> Result<Value> {
 fn restore(repository: &Repository<'_>, backup: &Value) -> Result<()> {
     let site = repository.site;
     let name = "etcdrestores.seedbed.dev/undo";
-    let restore = json!({
-        "apiVersion": "seedbed.dev/v1alpha1", "kind": "EtcdRestore", "metadata": {"name": "undo"},
-        "spec": {"clusterRef": {"kind": "ControlPlane", "name": "prod"}, "source": {"backup": {"name": backup}}},
-    });
-    site.run(&format!(
-        "echo '{restore}' | kubectl -n clusters apply -f -"
-    ))?;
+    let restore = edits::restore("undo", "prod", &json!({"backup": {"name": backup}}));
+    Manifest::default()
+        .edited(&restore)?
+        .write(&site.home("restore.yaml"))?;
+    site.run("kubectl apply -f restore.yaml")?;
     let hash = repository.awaits(name, "the plan", |found| {
         found["status"]["plan"].get("hash").cloned()
     })?;

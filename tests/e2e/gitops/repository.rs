@@ -11,6 +11,8 @@ use testbed::flux::{self, Flux};
 use testbed::stage::condition_of;
 use testbed::wait::block_until;
 
+use crate::edits;
+use crate::manifest::{Edit, Manifest};
 use crate::site::{KUBECONFIG, Site};
 use crate::stage::{MACHINES_LIMIT, tell};
 
@@ -67,10 +69,7 @@ impl<'a> Repository<'a> {
             site,
             flux: Some(flux),
         };
-        repository.edit(
-            SERVERS,
-            &json!({"spec": {"etcd": {"nodeLoss": {"timeout": "1m"}}}}),
-        )?;
+        repository.edit(SERVERS, &edits::short_loss_timeout())?;
         let began = Instant::now();
         site.run("kubectl create namespace flux-system")?;
         [&sync[0], &sync[2]]
@@ -101,21 +100,26 @@ impl<'a> Repository<'a> {
             .map(drop)
     }
 
-    /// Merges a patch into the object in a file, and commits that.
-    pub fn edit(&self, file: &str, patch: &Value) -> Result<()> {
+    /// Edits a file, and commits that.
+    pub fn edit(&self, file: &str, edit: &Edit) -> Result<()> {
         let flux = self.flux()?;
-        let mut object: Value = serde_saphyr::from_str(&fs::read_to_string(flux.file(file))?)?;
-        json_patch::merge(&mut object, patch);
-        fs::write(flux.file(file), object.to_string())?;
+        let file = flux.file(file);
+        Manifest::read(&file)?.edited(edit)?.write(&file)?;
         flux.commit().map(drop)
     }
 
-    /// Commits an object as the overlay's only one beside the base.
-    pub fn add(&self, file: &str, object: &Value) -> Result<()> {
-        let overlay = self.flux()?.file("clusters/staging");
-        fs::write(overlay.join(file), object.to_string())?;
-        let resources = json!({"resources": ["../../base", file]});
-        self.edit("clusters/staging/kustomization.yaml", &resources)
+    /// Commits the objects that an edit adds, as the overlay's only ones beside the base.
+    pub fn add(&self, file: &str, edit: &Edit) -> Result<()> {
+        let flux = self.flux()?;
+        let overlay = flux.file("clusters/staging");
+        Manifest::default()
+            .edited(edit)?
+            .write(&overlay.join(file))?;
+        let index = overlay.join("kustomization.yaml");
+        let mut kustomization = Manifest::read(&index)?;
+        kustomization.object("Kustomization")?["resources"] = json!(["../../base", file]);
+        kustomization.write(&index)?;
+        flux.commit().map(drop)
     }
 
     /// Waits until `check` accepts an object.

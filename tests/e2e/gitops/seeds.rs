@@ -7,13 +7,16 @@ use serde_json::{Value, json};
 use testbed::stage::condition_of;
 
 use super::repository::{CONTROL_PLANE, Repository};
+use crate::manifest::{Base, Edit, Manifest};
 
 /// A line that is deleted in Git leaves the spec, although `up` of an earlier release has written it.
 pub fn flux_takes_over(repository: &Repository<'_>) -> Result<()> {
     let (site, flux) = (repository.site, repository.flux()?);
     let seed = "controlplanes.seedbed.dev/seed";
+    let file = site.home("seed.yaml");
+    Manifest::read(&file)?.edited(&two_fields())?.write(&file)?;
     site.run(&format!(
-        r#"set -e; sed -i 's/^  backup:/&\n    retention: {{last: 30}}\n    timeZone: Europe\/Berlin/' seed.yaml
+        r#"set -e
            kubectl -n clusters patch {seed} --field-manager=unknown --type=merge -p '{{"spec": {{"backup": {{"timeZone": "Europe/Berlin"}}}}}}'
            seedbed up -f seed.yaml --yes"#
     ))?;
@@ -28,10 +31,7 @@ pub fn flux_takes_over(repository: &Repository<'_>) -> Result<()> {
         "spec": {"sourceRef": {"kind": "GitRepository", "name": "clusters"}, "path": "./seed", "interval": "10m", "prune": false},
     }))?;
     site.run("kubectl -n flux-system wait kustomization/seed --for=condition=Ready --timeout=2m")?;
-    repository.edit(
-        "seed/seed.yaml",
-        &json!({"spec": {"backup": {"retention": null, "timeZone": null}}}),
-    )?;
+    repository.edit("seed/seed.yaml", &without_them())?;
     repository.awaits(seed, "both fields to leave", |found| {
         let backup = &found["spec"]["backup"];
         (backup["retention"].is_null() && backup["timeZone"].is_null()).then_some(())
@@ -124,3 +124,16 @@ fn lose(repository: &Repository<'_>) -> Result<()> {
         kubectl -n seedbed-system scale deployment/seedbed --replicas=1";
     repository.site.run(lose).map(drop)
 }
+
+fn two_fields() -> Edit {
+    Edit::of(Base::Init)
+        .spec(json!({"backup": {"retention": {"last": 30}, "timeZone": "Europe/Berlin"}}))
+}
+
+fn without_them() -> Edit {
+    Edit::of(Base::Init)
+        .after(two_fields())
+        .spec(json!({"backup": {"retention": null, "timeZone": null}}))
+}
+
+validate![two_fields(), without_them()];

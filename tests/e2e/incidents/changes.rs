@@ -1,9 +1,11 @@
 //! Planned changes, which no call of the application may notice.
 
 use anyhow::{Result, ensure};
+use serde_json::json;
 use testbed::progress::say;
 
 use super::cluster::Cluster;
+use crate::manifest::{Base, Edit};
 use crate::workloads::without_failed_calls;
 
 /// Calls the API through its Service, as pods do, until a file is removed. No forwarder protects that way.
@@ -12,12 +14,8 @@ const CALL_THE_SERVICE: &str = "touch calling; (while [ -e calling ] && [ $((n +
 
 pub fn new_argument(cluster: &Cluster) -> Result<()> {
     cluster.on(4, CALL_THE_SERVICE)?;
-    let edit = r"sed -i '/event-ttl/d; s/^  addons:/  apiServer: {extraArgs: [{name: event-ttl, value: '$RANDOM'm}]}\n&/' cluster.yaml";
-    without_failed_calls(cluster, || {
-        cluster
-            .run(&format!("{edit} && time seedbed up --yes"))
-            .map(|said| say(&said))
-    })?;
+    cluster.change(&event_ttl(rand::random_range(61..=600)))?;
+    without_failed_calls(cluster, || cluster.up())?;
     let answers = cluster.on(4, "rm calling; sort calls | uniq -c")?;
     say(&format!("answers of the Service: {answers}"));
     ensure!(
@@ -40,3 +38,9 @@ pub fn new_keys(cluster: &Cluster) -> Result<()> {
         .fails("kubectl --kubeconfig stolen get nodes")
         .map(drop)
 }
+
+fn event_ttl(minutes: u32) -> Edit {
+    Edit::of(Base::Init).spec(json!({"apiServer": {"extraArgs": [{"name": "event-ttl", "value": format!("{minutes}m")}]}}))
+}
+
+validate![event_ttl(61)];

@@ -13,13 +13,14 @@ use testbed::checkout;
 use testbed::progress::say;
 use testbed::wait::block_until;
 
+use crate::edits;
 use crate::site::{CONTROL_PLANE, Site, UP, UP_AGREED};
 use crate::workloads::{init_with_a_worker, start_application, without_failed_calls};
 
 /// After deletions, the warning about the quota stays until a compaction and a defragmentation, for up to 15 minutes.
 const LIMIT: Duration = Duration::from_mins(16);
-/// A database that fills quickly, and the shortest wait for a lost member.
-const ETCD: &str = r#"  etcd:\n    nodeLoss: {timeout: 1m}\n    extraArgs: [{name: quota-backend-bytes, value: "67108864"}]\n"#;
+/// A database that fills quickly.
+pub const QUOTA_MIB: u64 = 64;
 
 pub struct Cluster<'a> {
     site: &'a Site<'a>,
@@ -37,10 +38,9 @@ impl<'a> Deref for Cluster<'a> {
 
 impl<'a> Cluster<'a> {
     pub fn found(site: &'a Site<'a>) -> Result<Self> {
-        let init = init_with_a_worker()?;
-        say(&site.run(&format!(
-            "{init} && sed -i 's/^  addons:/{ETCD}&/' cluster.yaml && {UP}"
-        ))?);
+        site.run(&init_with_a_worker()?)?;
+        site.change(&edits::quota(QUOTA_MIB).and(edits::short_loss_timeout()))?;
+        say(&site.run(UP)?);
         start_application(site)?;
         let cluster = Self {
             site,

@@ -5,24 +5,17 @@ use serde_json::{Value, json};
 use testbed::progress::say;
 
 use super::cluster::{Cluster, blocks_of};
+use crate::manifest::{Base, Edit};
 use crate::site::CONTROL_PLANE;
 use crate::workloads::without_failed_calls;
 
 const WRONG: &str = "seedbed up -f wrong.yaml --yes";
 
-fn argument(name: &str, value: &str) -> Value {
-    json!({"apiServer": {"extraArgs": [{"name": name, "value": value}]}})
-}
-
-fn write_wrong(cluster: &Cluster, spec: &Value) -> Result<()> {
-    cluster.write_manifest("wrong.yaml", &[("ControlPlane", &json!({"spec": spec}))])
-}
-
 /// The first server gets its old files back, and `up` gives a reason with these `words`.
-pub fn is_rolled_back(cluster: &Cluster, spec: &Value, words: &str) -> Result<()> {
+pub fn is_rolled_back(cluster: &Cluster, edit: &Edit, words: &str) -> Result<()> {
     let api_servers = || [1, 2, 3].map(|server| cluster.on(server, "pidof kube-apiserver").ok());
     let before = api_servers();
-    write_wrong(cluster, spec)?;
+    cluster.write_manifest("wrong.yaml", edit)?;
     without_failed_calls(cluster, || {
         let output = cluster.fails(WRONG)?;
         say(&output);
@@ -40,54 +33,33 @@ pub fn is_rolled_back(cluster: &Cluster, spec: &Value, words: &str) -> Result<()
 }
 
 pub fn replaced_issuer(cluster: &Cluster) -> Result<()> {
-    let spec = argument("service-account-issuer", "https://oidc.example.net");
-    is_rolled_back(cluster, &spec, "refuses the tokens")
+    is_rolled_back(cluster, &only_issuer(), "refuses the tokens")
 }
 
 pub fn other_audience(cluster: &Cluster) -> Result<()> {
-    is_rolled_back(
-        cluster,
-        &argument("api-audiences", "vault"),
-        "refuses the tokens",
-    )
+    is_rolled_back(cluster, &only_audience(), "refuses the tokens")
 }
 
 /// The scheduler answers, and is killed two seconds later. By then, the visit has gone on to the kubelet.
 pub fn late_crash(cluster: &Cluster) -> Result<()> {
-    let probe = json!({"httpGet": {"path": "/none"}, "initialDelaySeconds": 2, "periodSeconds": 1, "failureThreshold": 1});
-    let container = json!({"name": "kube-scheduler", "startupProbe": null, "livenessProbe": probe});
-    let mut spec = argument("event-ttl", "2h");
-    spec["patches"] = json!([{"target": "kube-scheduler", "patch": json!({"spec": {"containers": [container]}}).to_string()}]);
-    spec["kubelet"] = json!({"config": {"maxPods": 100}});
-    is_rolled_back(cluster, &spec, "kube-scheduler has not answered")
+    is_rolled_back(cluster, &failing_probe(), "kube-scheduler has not answered")
 }
 
 pub fn no_rbac(cluster: &Cluster) -> Result<()> {
-    write_wrong(cluster, &argument("authorization-mode", "Node"))?;
+    cluster.write_manifest("wrong.yaml", &without_rbac())?;
     cluster.refuses(WRONG, &["lacks RBAC"])
 }
 
-fn always_pull(is_checked: bool) -> Value {
-    let mut spec = argument(
-        "enable-admission-plugins",
-        "NodeRestriction,AlwaysPullImages",
-    );
-    if !is_checked {
-        spec["ignoreChecks"] = json!(["FlagCombinations"]);
-    }
-    spec
-}
-
 pub fn always_pull_images(cluster: &Cluster) -> Result<()> {
-    write_wrong(cluster, &always_pull(true))?;
+    cluster.write_manifest("wrong.yaml", &always_pull())?;
     cluster.refuses(WRONG, &["nothing was changed", "AlwaysPullImages"])?;
-    is_rolled_back(cluster, &always_pull(false), "cannot start")
+    is_rolled_back(cluster, &always_pull_unchecked(), "cannot start")
 }
 
 /// Agents do not find the operator's Deployment without its label, so the change passes as it would with those of 0.3.
 pub fn change_that_stops_the_operator(cluster: &Cluster) -> Result<()> {
     let label = "kubectl -n seedbed-system label deployment seedbed app.kubernetes.io/name";
-    write_wrong(cluster, &always_pull(false))?;
+    cluster.write_manifest("wrong.yaml", &always_pull_unchecked())?;
     cluster.run(&format!("{label}- && kubectl apply -f wrong.yaml"))?;
     cluster.awaits_rollouts(&[CONTROL_PLANE])?;
     cluster.run(&format!(
@@ -103,7 +75,7 @@ pub fn change_that_stops_the_operator(cluster: &Cluster) -> Result<()> {
 /// Merges a block of the manual into the ControlPlane, and rolls that out.
 pub fn roll_out(cluster: &Cluster, block: &str) -> Result<()> {
     let patch: Value = serde_saphyr::from_str(block)?;
-    cluster.edit(&["ControlPlane"], &patch["spec"])?;
+    cluster.edit(&Edit::from_the_manual(&patch))?;
     cluster.awaits_rollouts(&[CONTROL_PLANE])
 }
 
@@ -125,3 +97,51 @@ pub fn issuer_recipe(cluster: &Cluster) -> Result<()> {
     ensure!(answer == "200", "an old token gets {answer}");
     Ok(())
 }
+
+fn only_issuer() -> Edit {
+    Edit::of(Base::Init).argument(
+        "apiServer",
+        "service-account-issuer",
+        "https://oidc.example.net",
+    )
+}
+
+fn only_audience() -> Edit {
+    Edit::of(Base::Init).argument("apiServer", "api-audiences", "vault")
+}
+
+fn failing_probe() -> Edit {
+    let probe = json!({"httpGet": {"path": "/none"}, "initialDelaySeconds": 2, "periodSeconds": 1, "failureThreshold": 1});
+    let container = json!({"name": "kube-scheduler", "startupProbe": null, "livenessProbe": probe});
+    let patch = json!({"target": "kube-scheduler", "patch": json!({"spec": {"containers": [container]}}).to_string()});
+    Edit::of(Base::Init)
+        .argument("apiServer", "event-ttl", "2h")
+        .spec(json!({"patches": [patch], "kubelet": {"config": {"maxPods": 100}}}))
+}
+
+fn without_rbac() -> Edit {
+    Edit::of(Base::Init)
+        .argument("apiServer", "authorization-mode", "Node")
+        .refused_with("lacks RBAC")
+}
+
+fn always_pull() -> Edit {
+    Edit::of(Base::Init).argument(
+        "apiServer",
+        "enable-admission-plugins",
+        "NodeRestriction,AlwaysPullImages",
+    )
+}
+
+fn always_pull_unchecked() -> Edit {
+    always_pull().spec(json!({"ignoreChecks": ["FlagCombinations"]}))
+}
+
+validate![
+    only_issuer(),
+    only_audience(),
+    failing_probe(),
+    without_rbac(),
+    always_pull(),
+    always_pull_unchecked()
+];

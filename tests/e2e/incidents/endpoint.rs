@@ -7,6 +7,8 @@ use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
 use super::cluster::{Cluster, eventually};
+use crate::endpoints::node_local;
+use crate::manifest::{Base, Edit};
 use crate::site::UP;
 
 pub fn deleted_operator(cluster: &Cluster) -> Result<()> {
@@ -57,7 +59,8 @@ pub fn deleted_virtual_ip(cluster: &Cluster) -> Result<()> {
     const ACCEPT: &str =
         "kubectl -n clusters annotate controlplanes.seedbed.dev prod seedbed.dev/accept-endpoint";
     cluster.may_lose(&[4]);
-    cluster.run("grep -v 'virtualIP: {}' cluster.yaml | kubectl apply -f -")?;
+    cluster.write_manifest("wrong.yaml", &without_virtual_ip())?;
+    cluster.run("kubectl apply -f wrong.yaml")?;
     cluster.finds_first("Stalled", None)?;
     ensure!(cluster.holders().len() == 1);
     // The load balancer that was to take the address over never does.
@@ -81,9 +84,7 @@ pub fn lost_endpoint(cluster: &Cluster) -> Result<()> {
     operator_keeps_leading(cluster)?;
     let said = cluster.fails(&format!("timeout 30 {UP}"))?;
     ensure!(!said.contains("is ready"), "{said}");
-    cluster.run(
-        "sed -i 's/host: 10.0.0.10/host: 10.0.0.11/; s/virtualIP: {}/nodeLocal: {}/' cluster.yaml",
-    )?;
+    cluster.change(&node_local("10.0.0.11"))?;
     cluster.repairs("EndpointDown", None)
 }
 
@@ -104,3 +105,9 @@ fn operator_keeps_leading(cluster: &Cluster) -> Result<()> {
     );
     Ok(())
 }
+
+fn without_virtual_ip() -> Edit {
+    Edit::of(Base::Init).spec(json!({"endpoint": {"virtualIP": null}}))
+}
+
+validate![without_virtual_ip()];

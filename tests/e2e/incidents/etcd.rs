@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
-use super::cluster::{Cluster, eventually};
+use super::cluster::{Cluster, QUOTA_MIB, eventually};
+use crate::edits;
 use crate::site::UP;
 
 pub const ETCD_CLUSTER: &str =
@@ -67,10 +68,7 @@ pub fn full_of_objects(cluster: &Cluster) -> Result<()> {
 
 pub fn raised_quota(cluster: &Cluster) -> Result<()> {
     fill_with_objects(cluster)?;
-    let quota: u64 = cluster
-        .run(r#"grep -oP 'quota-backend-bytes, value: "\K[0-9]+' cluster.yaml"#)?
-        .parse()?;
-    cluster.run(&format!("sed -i s/{quota}/{}/ cluster.yaml", 2 * quota))?;
+    cluster.change(&edits::quota(2 * QUOTA_MIB))?;
     cluster.repairs("DatabaseFull", None)?;
     cluster.run(&format!("{WRITE} && {DELETE}")).map(drop)
 }

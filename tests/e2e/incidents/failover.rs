@@ -4,8 +4,10 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use serde_json::json;
 
 use super::cluster::Cluster;
+use crate::manifest::{Base, Edit};
 
 const WORKER: &str =
     "kubectl get pods -A --field-selector spec.nodeName=server-4,status.phase=Running";
@@ -67,9 +69,7 @@ pub fn silent_worker(cluster: &Cluster) -> Result<()> {
 /// The field takes effect in a running cluster.
 pub fn failover_turned_off(cluster: &Cluster) -> Result<()> {
     let set = |enabled: bool, test: &str| {
-        cluster.run(&format!(
-            r"sed -i '/fastFailover/d; s/^  addons:/  fastFailover: {{enabled: {enabled}}}\n&/' cluster.yaml"
-        ))?;
+        cluster.change(&fast_failover(enabled))?;
         cluster.up()?;
         (1..=3).try_for_each(|server| {
             cluster
@@ -100,3 +100,9 @@ fn marks_nothing(cluster: &Cluster, fault: impl FnOnce() -> Result<()>) -> Resul
     ensure!(after == before, "pods were marked: {after}");
     Ok(())
 }
+
+fn fast_failover(enabled: bool) -> Edit {
+    Edit::of(Base::Init).spec(json!({"fastFailover": {"enabled": enabled}}))
+}
+
+validate![fast_failover(false)];

@@ -8,29 +8,32 @@ use bytes::Bytes;
 use h2::RecvStream;
 use h2::server::SendResponse;
 use http::{HeaderMap, Request, Response};
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::runtime::Runtime;
 
 use super::cluster::{Cluster, blocks_of};
 use super::effects::{is_rolled_back, roll_out};
+use crate::manifest::{Base, Edit};
 use crate::workloads::without_failed_calls;
 
-/// A configuration of the user that has Seedbed's keys, and so is accepted, but uses them only for ConfigMaps.
 pub fn forgotten_secrets(cluster: &Cluster) -> Result<()> {
-    let path = "/etc/kubernetes/kube-apiserver/own.yaml";
     let stored = cluster.get("secret/prod-encryption")?;
     let keys = stored["data"].as_object().context("no keys")?.iter();
     let keys = Vec::from_iter(keys.map(|(name, key)| json!({"name": name, "secret": key})));
+    is_rolled_back(cluster, &only_config_maps(&keys), "kube-apiserver")
+}
+
+/// A configuration of the user that has Seedbed's keys, and so is accepted, but uses them only for ConfigMaps.
+fn only_config_maps(keys: &[Value]) -> Edit {
+    let path = "/etc/kubernetes/kube-apiserver/own.yaml";
     let content = json!({
         "apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration",
         "resources": [{"resources": ["configmaps"], "providers": [{"secretbox": {"keys": keys}}, {"identity": {}}]}],
     });
-    let spec = json!({
-        "apiServer": {"extraArgs": [{"name": "encryption-provider-config", "value": path}]},
-        "machineConfig": {"files": [{"path": path, "content": content.to_string()}]},
-    });
-    is_rolled_back(cluster, &spec, "kube-apiserver")
+    Edit::of(Base::Init)
+        .argument("apiServer", "encryption-provider-config", path)
+        .spec(json!({"machineConfig": {"files": [{"path": path, "content": content.to_string()}]}}))
 }
 
 pub fn kms_recipe(cluster: &Cluster) -> Result<()> {
@@ -109,3 +112,7 @@ async fn answer(request: Request<RecvStream>, mut response: SendResponse<Bytes>)
     stream.send_data(message.into(), false)?;
     Ok(stream.send_trailers(HeaderMap::from_iter([("grpc-status".parse()?, 0.into())]))?)
 }
+
+validate![only_config_maps(&[
+    json!({"name": "key1", "secret": "A".repeat(43) + "="})
+])];

@@ -1,9 +1,11 @@
 //! The wrong backup, an old copy of the file, and a rotation that begins on a bad day.
 
 use anyhow::{Context, Result, ensure};
+use serde_json::json;
 use testbed::progress::say;
 
 use super::cluster::{Cluster, eventually};
+use crate::manifest::{Base, Edit};
 
 const RESTORE: &str = "seedbed restore -f cluster.yaml";
 const SEEN: &str = "kubectl get configmap mark -o jsonpath={.data.mark}";
@@ -83,8 +85,8 @@ pub fn stale_file(cluster: &Cluster) -> Result<()> {
     cluster.run(&format!(
         "{colleague} && cp ../cluster.yaml . && seedbed kubeconfig -f cluster.yaml"
     ))?;
-    cluster
-        .run("sed -i 's/^  backup:/&\\n    retention: {last: 30}/' cluster.yaml && seedbed up")?;
+    cluster.change(&longer_retention())?;
+    cluster.run("seedbed up")?;
 
     let said = cluster.fails(&format!(
         "{colleague} && echo n | script -qec 'seedbed up' /dev/null"
@@ -149,3 +151,9 @@ pub fn lost_quorum_in_a_rotation(cluster: &Cluster) -> Result<()> {
     ensure!(marks.contains("Z rotated-"), "{marks}");
     Ok(())
 }
+
+fn longer_retention() -> Edit {
+    Edit::of(Base::Init).spec(json!({"backup": {"retention": {"last": 30}}}))
+}
+
+validate![longer_retention()];

@@ -13,8 +13,10 @@ use testbed::wait::block_until;
 
 use crate::cluster::{Cluster, servers};
 use crate::external_etcd::{
-    QUOTA, STATE, boot_as, by_reference, etcd_cluster, etcd_machine, processes, wait_for, wait_idle,
+    QUOTA, STATE, boot_as, by_reference, etcd_cluster, etcd_machine, inventory, larger_quota,
+    processes, wait_for, wait_idle,
 };
+use crate::manifest::{Base, Edit};
 use crate::stage::{MACHINES_LIMIT, MachineStage, SEED_LIMIT, soak, tell};
 use crate::{etcd, user_data};
 
@@ -23,11 +25,8 @@ const NAME: &str = "apis";
 
 pub fn found(stage: &MachineStage) -> Result<()> {
     // The order does not matter: the control plane waits for its EtcdCluster.
-    let cluster = stage.apply_with(NAME, |object| by_reference(object, 1))?;
-    let mut object = etcd_cluster(4)?;
-    object["spec"]["agent"] = agent::enabled();
-    object["spec"]["rollout"] = json!({"strategy": "InPlace"});
-    stage.apply_object(&object)?;
+    let cluster = stage.apply_with(NAME, &by_reference(1)?)?;
+    stage.add(&etcd_with_agents()?)?;
     for number in 1..=3 {
         boot(stage, number, &etcd_machine(number).0)?;
     }
@@ -60,11 +59,7 @@ pub fn new_etcd_argument(stage: &MachineStage) -> Result<()> {
     let with_argument = || anyhow::Ok(processes(&machines)?.concat().matches(&argument).count());
     ensure!(with_argument()? == 0);
     let (before, load) = (members(&machines)?, Cluster::new(stage, NAME).load(&SOME)?);
-    stage.patch(
-        "etcdcluster",
-        STATE,
-        &json!({"extraArgs": [{"name": "quota-backend-bytes", "value": QUOTA}]}),
-    )?;
+    stage.patch("etcdcluster", STATE, &larger_quota()?)?;
     wait_idle(stage)?;
     load.end()?.check_nothing_failed(Changes::rollouts(1))?;
     tell(NAME, &stage.seedbed(&["plan", STATE, "-n", NAMESPACE])?);
@@ -160,11 +155,7 @@ fn scale(stage: &MachineStage, cluster: &Cluster<'_>) -> Result<()> {
     let secret = format!("{STATE}-etcd-1");
     let give_back = "seedbed.dev/release-requested-";
     stage.kubectl(&["-n", NAMESPACE, "annotate", "secret", &secret, give_back])?;
-    stage.patch(
-        "etcdcluster",
-        STATE,
-        &json!({"machines": etcd_cluster(5)?["spec"]["machines"]}),
-    )?;
+    stage.patch("etcdcluster", STATE, &five_machines()?)?;
     scale("5")?;
     boot(stage, 5, "etcd-5_3")?;
     let last = boot(stage, 1, "etcd-1_4")?;
@@ -276,3 +267,16 @@ fn boot(stage: &MachineStage, number: u8, member: &str) -> Result<Arc<Machine>> 
     bring_image(&stage.state, &machine)?;
     Ok(machine)
 }
+
+fn etcd_with_agents() -> Result<Edit> {
+    let spec = json!({"agent": agent::enabled(), "rollout": {"strategy": "InPlace"}});
+    Ok(etcd_cluster(4)?.spec_of("EtcdCluster", spec))
+}
+
+fn five_machines() -> Result<Edit> {
+    Ok(Edit::of(Base::Demo)
+        .after(etcd_with_agents()?)
+        .spec_of("EtcdCluster", json!({"machines": inventory(5)})))
+}
+
+validate![etcd_with_agents()?, five_machines()?];

@@ -8,6 +8,7 @@ use testbed::progress;
 use testbed::stage::{NAMESPACE, condition_of};
 use testbed::wait::block_until;
 
+use crate::manifest::{Edit, append};
 use crate::membership::with_machines;
 use crate::stage::{MACHINES_LIMIT, MachineStage, SEED_LIMIT};
 
@@ -17,11 +18,7 @@ const PORT: u16 = 8443;
 const AUTHENTICATION: &str = "/etc/kubernetes/probes-only.json";
 
 pub fn advice_for_kube_vip(stage: &MachineStage) -> Result<()> {
-    let tried = json!([
-        {"name": "secure-port", "value": PORT.to_string()},
-        {"name": "anonymous-auth", "value": "false"},
-    ]);
-    let cluster = stage.apply_with(NAME, |object| with_arguments(object, &tried))?;
+    let cluster = stage.apply_with(NAME, &as_tried())?;
     stage.wait_for_condition(NAME, "Stalled", SEED_LIMIT)?;
     let status = cluster.status()?.to_string();
     for advice in ["machines[].bindPort", "authentication-config"] {
@@ -30,11 +27,7 @@ pub fn advice_for_kube_vip(stage: &MachineStage) -> Result<()> {
 
     // The port of a listed machine cannot change, and nothing has been published.
     stage.kubectl(&["-n", NAMESPACE, "delete", "controlplane", NAME])?;
-    let instead = json!([{"name": "authentication-config", "value": AUTHENTICATION}]);
-    stage.apply_with(NAME, |object| {
-        with_arguments(object, &instead);
-        object["spec"]["machines"][0]["bindPort"] = json!(PORT);
-    })?;
+    stage.apply_with(NAME, &as_advised())?;
     let machines = cluster.machines()?;
     let machine = machines.first().context("no machine")?;
     machine.boot()?;
@@ -56,25 +49,33 @@ pub fn advice_for_kube_vip(stage: &MachineStage) -> Result<()> {
     Ok(())
 }
 
-/// One machine of profile Kubeadm, with these arguments of its API server.
-fn with_arguments(object: &mut Value, arguments: &Value) {
-    with_machines(object, 1, 1);
-    let spec = &mut object["spec"];
-    spec["profile"] = json!("Kubeadm");
-    spec["endpoint"]["port"] = json!(6443);
-    spec["apiServer"] = json!({
-        "extraArgs": arguments,
-        "extraVolumes": [{"name": "probes-only", "hostPath": AUTHENTICATION, "mountPath": AUTHENTICATION}],
-    });
+fn as_tried() -> Edit {
+    one_machine()
+        .argument("apiServer", "secure-port", &PORT.to_string())
+        .argument("apiServer", "anonymous-auth", "false")
+        .refused_with("machines[].bindPort")
+}
+
+fn as_advised() -> Edit {
+    one_machine()
+        .argument("apiServer", "authentication-config", AUTHENTICATION)
+        .modify_spec(|spec| spec["machines"][0]["bindPort"] = json!(PORT))
+}
+
+/// Of profile Kubeadm, with a file that lets only probes in without credentials.
+fn one_machine() -> Edit {
+    let volume =
+        json!({"name": "probes-only", "hostPath": AUTHENTICATION, "mountPath": AUTHENTICATION});
     let paths = ["/livez", "/readyz", "/healthz"].map(|path| json!({"path": path}));
     let config = json!({
         "apiVersion": "apiserver.config.k8s.io/v1",
         "kind": "AuthenticationConfiguration",
         "anonymous": {"enabled": true, "conditions": paths},
     });
-    let files = spec["machineConfig"]["files"].as_array_mut();
     let file = json!({"path": AUTHENTICATION, "content": config.to_string()});
-    files.expect("files").push(file);
+    with_machines(1, 1)
+        .spec(json!({"profile": "Kubeadm", "endpoint": {"port": 6443}, "apiServer": {"extraArgs": null, "extraVolumes": [volume]}}))
+        .modify_spec(move |spec| append(&mut spec["machineConfig"]["files"], file.clone()))
 }
 
 /// Runs kubectl in `kube-system` as kube-vip talks to the cluster: with the machine's `admin.conf`, and to its own API server.
@@ -96,3 +97,5 @@ fn anonymous(machine: &Machine, path: &str) -> Result<String> {
     );
     machine.exec(&["python3", "-c", &script])
 }
+
+validate![as_tried(), as_advised(), one_machine()];

@@ -11,6 +11,8 @@ use testbed::wait::{Hopeless, block_until};
 use testbed::{agent, checkout};
 
 use crate::cluster::Cluster;
+use crate::edits;
+use crate::manifest::{Base, Edit, Manifest};
 use crate::stage::{self, MACHINES_LIMIT, MachineStage, SEED_LIMIT, tell};
 
 const NAME: &str = "production";
@@ -39,30 +41,8 @@ pub fn gitops(stage: &MachineStage) -> Result<()> {
 }
 
 fn from_git(stage: &MachineStage, flux: &Flux) -> Result<()> {
-    let mut fitted = stage::manifest(NAME)?["spec"].take();
-    let machine = fitted["machines"][0].take();
-    json_patch::merge(
-        &mut fitted,
-        &json!({
-            "replicas": 1, "machines": [machine], "agent": {"enabled": true, "image": agent::IMAGE},
-            "rollout": {"strategy": "InPlace", "approval": "Manual"},
-        }),
-    );
-    fitted["preset"] = Value::Null;
-    let metadata = |name: &str| json!({"name": name, "namespace": NAMESPACE});
-    edit(
-        flux,
-        FILES[0],
-        &json!({"metadata": metadata(NAME), "spec": fitted}),
-    )?;
-    edit(
-        flux,
-        FILES[1],
-        &json!({
-            "metadata": metadata("workers"),
-            "spec": {"controlPlaneRef": {"name": NAME}, "machines": [{"name": "w-1"}], "replicas": 0},
-        }),
-    )?;
+    edit(flux, FILES[0], &server_of_the_stage()?)?;
+    edit(flux, FILES[1], &empty_pool())?;
     let first = flux.commit()?;
     sync(stage, flux)?;
     let cluster = Cluster::new(stage, NAME);
@@ -113,11 +93,7 @@ fn from_git(stage: &MachineStage, flux: &Flux) -> Result<()> {
         );
         Ok(())
     })?;
-    edit(
-        flux,
-        FILES[0],
-        &json!({"spec": {"apiServer": {"extraArgs": [{"name": "audit-log-maxage", "value": "30"}]}}}),
-    )?;
+    edit(flux, FILES[0], &only_argument("audit-log-maxage", "30"))?;
     wait_applied(stage, &flux.commit()?, || Ok(()))?;
     tell(NAME, "Flux has reported a failed rollout, and its revert");
     prunes_nothing(stage, flux)
@@ -134,11 +110,11 @@ fn prunes_nothing(stage: &MachineStage, flux: &Flux) -> Result<()> {
         "jsonpath={.items[*].metadata['uid','deletionTimestamp']}",
     ];
     let before = stage.kubectl(&objects)?;
-    for file in FILES {
+    for (file, kind) in FILES.into_iter().zip(["ControlPlane", "NodePool"]) {
         edit(
             flux,
             file,
-            &json!({"metadata": {"annotations": {"kustomize.toolkit.fluxcd.io/prune": null}}}),
+            &annotated(kind, "kustomize.toolkit.fluxcd.io/prune", &Value::Null),
         )?;
     }
     wait_applied(stage, &flux.commit()?, || Ok(()))?;
@@ -168,11 +144,7 @@ fn change_and_approve(
     name: &str,
     value: &str,
 ) -> Result<String> {
-    edit(
-        flux,
-        FILES[0],
-        &json!({"spec": {"apiServer": {"extraArgs": [{"name": name, "value": value}]}}}),
-    )?;
+    edit(flux, FILES[0], &only_argument(name, value))?;
     flux.commit()?;
     let hash = block_until("a plan", SEED_LIMIT, || {
         let rollout = cluster.status()?["rollout"].take();
@@ -182,15 +154,14 @@ fn change_and_approve(
     edit(
         flux,
         FILES[0],
-        &json!({"metadata": {"annotations": {"seedbed.dev/approve": hash}}}),
+        &annotated("ControlPlane", "seedbed.dev/approve", &hash),
     )?;
     flux.commit()
 }
 
-fn edit(flux: &Flux, file: &str, patch: &Value) -> Result<()> {
-    let mut object: Value = serde_saphyr::from_str(&fs::read_to_string(flux.file(file))?)?;
-    json_patch::merge(&mut object, patch);
-    Ok(fs::write(flux.file(file), object.to_string())?)
+fn edit(flux: &Flux, file: &str, edit: &Edit) -> Result<()> {
+    let file = flux.file(file);
+    Manifest::read(&file)?.edited(edit)?.write(&file)
 }
 
 /// Applies the example's source, and its Kustomization of this cluster.
@@ -236,3 +207,40 @@ fn wait_applied(
         check().map_err(|error| Hopeless(format!("{error:#}")).into())
     })
 }
+
+/// The example's base, with a machine of the stage.
+fn server_of_the_stage() -> Result<Edit> {
+    Ok(Edit::of(Base::Shared)
+        .metadata_of(
+            "ControlPlane",
+            json!({"name": NAME, "namespace": NAMESPACE}),
+        )
+        .spec(stage::manifest(NAME)?["spec"].take())
+        .and(edits::first_machines(1))
+        .and(edits::agents())
+        .spec(json!({"preset": null, "rollout": {"strategy": "InPlace", "approval": "Manual"}})))
+}
+
+fn empty_pool() -> Edit {
+    Edit::of(Base::Shared)
+        .metadata_of("NodePool", json!({"namespace": NAMESPACE}))
+        .spec_of("NodePool", json!({"controlPlaneRef": {"name": NAME}, "machines": [{"name": "w-1"}], "replicas": 0}))
+}
+
+fn only_argument(name: &str, value: &str) -> Edit {
+    Edit::of(Base::Demo).spec(json!({"apiServer": {"extraArgs": [{"name": name, "value": value}]}}))
+}
+
+fn annotated(kind: &'static str, name: &str, value: &Value) -> Edit {
+    Edit::of(Base::Staging).metadata_of(kind, json!({"annotations": {name: value}}))
+}
+
+validate![
+    server_of_the_stage()?.and(empty_pool()),
+    only_argument("max-requests-inflight", "-1"),
+    annotated(
+        "NodePool",
+        "kustomize.toolkit.fluxcd.io/prune",
+        &Value::Null
+    ),
+];

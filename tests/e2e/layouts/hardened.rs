@@ -5,10 +5,11 @@ use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use testbed::process::Process;
 
-use super::ip_families::{self, Families};
+use super::ip_families::{self, Families, with_families};
 use super::stock_kubeadm;
 use crate::cluster::{Cluster, soon};
 use crate::etcd;
+use crate::manifest::Edit;
 use crate::stage::MachineStage;
 
 pub const NAME: &str = "hardened";
@@ -16,10 +17,12 @@ const WORD: &str = "in-plain-sight";
 
 /// Returns the load balancer for IPv6.
 pub fn found(stage: &MachineStage) -> Result<Process> {
-    ip_families::found(stage, NAME, Families::Both, |spec| {
-        // Without the audit log of the stage.
-        json_patch::merge(spec, &json!({"profile": "Hardened", "apiServer": null}));
-    })
+    ip_families::found(stage, NAME, Families::Both, &hardened())
+}
+
+/// Without the audit log of the stage.
+fn hardened() -> Edit {
+    with_families(Families::Both).spec(json!({"profile": "Hardened", "apiServer": null}))
 }
 
 pub fn encrypts_and_logs(stage: &MachineStage) -> Result<()> {
@@ -50,3 +53,5 @@ pub fn encrypts_and_logs(stage: &MachineStage) -> Result<()> {
     let pod = format!("kube-apiserver-{}", machine.name());
     soon(|| cluster.kubectl(&["-n", "kube-system", "logs", "--tail=1", &pod])).map(drop)
 }
+
+validate![hardened()];

@@ -17,6 +17,7 @@ use testbed::{netns, progress};
 
 use super::hardened;
 use crate::cluster::{Cluster, soon};
+use crate::manifest::{Base, Edit};
 use crate::pods;
 use crate::stage::{self, ENDPOINT, MACHINES_LIMIT, MachineStage};
 
@@ -34,7 +35,12 @@ pub fn both_families(stage: &MachineStage) -> Result<()> {
 }
 
 pub fn only_ipv6(stage: &MachineStage) -> Result<()> {
-    let _endpoint = found(stage, "ipv6", Families::Ipv6, |_| ())?;
+    let _endpoint = found(
+        stage,
+        "ipv6",
+        Families::Ipv6,
+        &with_families(Families::Ipv6),
+    )?;
     check(&Cluster::new(stage, "ipv6"), Families::Ipv6)
 }
 
@@ -53,16 +59,8 @@ impl Families {
 }
 
 /// Founds three machines. Returns the load balancer for IPv6.
-pub fn found(
-    stage: &MachineStage,
-    name: &str,
-    families: Families,
-    edit: impl FnOnce(&mut Value),
-) -> Result<Process> {
-    let cluster = stage.apply_with(name, |object| {
-        change(&mut object["spec"], families);
-        edit(&mut object["spec"]);
-    })?;
+pub fn found(stage: &MachineStage, name: &str, families: Families, edit: &Edit) -> Result<Process> {
+    let cluster = stage.apply_with(name, edit)?;
     let machines = cluster.machines()?;
     let endpoint = stage.add_ipv6()?;
     for machine in &machines {
@@ -86,6 +84,10 @@ fn check(cluster: &Cluster<'_>, families: Families) -> Result<()> {
 }
 
 /// Gives the example addresses of these families.
+pub fn with_families(families: Families) -> Edit {
+    Edit::of(Base::Demo).modify_spec(move |spec| change(spec, families))
+}
+
 fn change(spec: &mut Value, families: Families) {
     let machines = (1..=3).map(stage::machine).map(|(name, address)| {
         let addresses = families.addresses(address);
@@ -228,3 +230,5 @@ fn pod(name: &str, node: &str, script: &str) -> Value {
         },
     })
 }
+
+validate![with_families(Families::Both), with_families(Families::Ipv6)];

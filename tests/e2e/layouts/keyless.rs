@@ -12,6 +12,8 @@ use serde_json::json;
 use testbed::machine::Machine;
 use testbed::wait::block_until;
 
+use crate::edits;
+use crate::manifest::Edit;
 use crate::membership::{boot_as, wait_members, with_machines};
 use crate::stage::{MACHINES_LIMIT, MachineStage, soak, tell};
 use crate::user_data;
@@ -26,22 +28,12 @@ const PRESENT: &str = "sa";
 type Key = (&'static str, String);
 
 pub fn no_ca_keys(stage: &MachineStage) -> Result<()> {
-    let cluster = stage.apply_with(NAME, |object| {
-        with_machines(object, 3, 1);
-        object["spec"]["certificates"] = json!({"caKeysOnNodes": "None"});
-        if soak() {
-            // Short enough that kubelets renew within five minutes.
-            let duration = json!({"name": "cluster-signing-duration", "value": "6m"});
-            object["spec"]["controllerManager"] = json!({"extraArgs": [duration]});
-        }
-    })?;
-    let pool = json!({"machines": [{"name": LISTED.0}], "serverTLSBootstrap": true});
-    node_pools::pool(stage, NAME, "listed", pool)?;
+    let cluster = stage.apply_with(NAME, &keyless(NAME, soak())?)?;
     let founder = boot_as(&cluster, 1, "cp-1")?;
     cluster.wait_ready()?;
 
     let writer = cluster.writer()?;
-    stage.patch("controlplane", &cluster.name, &json!({"replicas": 3}))?;
+    cluster.edit(&edits::replicas(3))?;
     let second = boot_as(&cluster, 2, "cp-2_1")?;
     let third = boot_as(&cluster, 3, "cp-3_2")?;
     wait_members(&cluster, &["cp-1", "cp-2_1", "cp-3_2"])?;
@@ -156,3 +148,15 @@ fn search(folder: &Path, keys: &[Key], found: &mut Vec<(&'static str, PathBuf)>)
 fn contains(bytes: &[u8], piece: &str) -> bool {
     memchr::memmem::find(bytes, piece.as_bytes()).is_some()
 }
+
+fn keyless(name: &str, is_short_lived: bool) -> Result<Edit> {
+    let mut edit = with_machines(3, 1).spec(json!({"certificates": {"caKeysOnNodes": "None"}}));
+    if is_short_lived {
+        // Short enough that kubelets renew within five minutes.
+        edit = edit.argument("controllerManager", "cluster-signing-duration", "6m");
+    }
+    let pool = json!({"machines": [{"name": LISTED.0}], "serverTLSBootstrap": true});
+    Ok(edit.and(node_pools::pool(name, "listed", pool)?))
+}
+
+validate![keyless("demo", true)?];

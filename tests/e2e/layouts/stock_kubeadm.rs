@@ -2,12 +2,15 @@
 //! machines are listed in the spec.
 
 use anyhow::{Context, Result, ensure};
-use serde_json::{Value, json};
+use serde_json::json;
 use testbed::machine::Machine;
 use testbed::stage::{NAMESPACE, condition_of};
 use testbed::wait::block_until;
 
 use crate::cluster::Cluster;
+use crate::edits;
+use crate::manifest::{Base, Edit, append};
+use crate::membership::entry;
 use crate::stage::{self, MACHINES_LIMIT, MachineStage, SEED_LIMIT, tell};
 use crate::{etcd, worker};
 
@@ -15,15 +18,7 @@ const NAME: &str = "stock";
 const KUBECONFIG: &str = "--kubeconfig=/root/admin.conf";
 
 pub fn kubeadm_joins(stage: &MachineStage) -> Result<()> {
-    let mut inventory = Value::Null;
-    let cluster = stage.apply_with(NAME, |object| {
-        inventory = object["spec"]["machines"].clone();
-        let spec = object["spec"].as_object_mut().expect("a spec");
-        spec.insert("machines".to_owned(), json!([inventory[0]]));
-        spec.insert("replicas".to_owned(), json!(1));
-        // Remove the audit log of the stage, because kubeadm does not write its policy file.
-        spec.remove("apiServer");
-    })?;
+    let cluster = stage.apply_with(NAME, &one_server())?;
     let machines = cluster.machines()?;
     let first = machines.first().context("no machine")?;
     first.boot()?;
@@ -50,11 +45,7 @@ pub fn kubeadm_joins(stage: &MachineStage) -> Result<()> {
     ensure!(words.contains(advice), "{text}");
     check_voters(first)?;
 
-    stage.patch(
-        "controlplane",
-        NAME,
-        &json!({"replicas": 3, "machines": inventory}),
-    )?;
+    cluster.edit(&all_listed())?;
     block_until("the members to be known", MACHINES_LIMIT, || {
         let object = stage.get("etcdcluster", NAME)?;
         let settled = condition_of(&object, "MembershipSettled") == Some("True");
@@ -185,3 +176,21 @@ fn is_expected(line: &str, encrypts: bool) -> bool {
         || (line.starts_with('+') && mounted)
         || (!encrypts && (mounted || configured))
 }
+
+/// Without the audit log of the stage, because kubeadm does not write its policy file.
+fn one_server() -> Edit {
+    edits::first_machines(1).spec(json!({"apiServer": null}))
+}
+
+fn all_listed() -> Edit {
+    Edit::of(Base::Demo)
+        .after(one_server())
+        .and(edits::replicas(3))
+        .modify_spec(|spec| {
+            for number in [2, 3] {
+                append(&mut spec["machines"], entry(number));
+            }
+        })
+}
+
+validate![one_server(), all_listed()];

@@ -11,7 +11,9 @@ use testbed::machine::Machine;
 use testbed::stage::condition_of;
 use testbed::wait::block_until;
 
+use crate::edits;
 use crate::gitops::{add_the_delivery, make_seed};
+use crate::manifest::{Base, Edit, Manifest};
 use crate::site::{CONTROL_PLANE, POOL, Site};
 use crate::stage::{MACHINES_LIMIT, SEED_LIMIT};
 
@@ -40,7 +42,7 @@ impl<'a> Cluster<'a> {
         fs::copy(checkout().join("examples/ha.yaml"), manifest)?;
         site.run("fit-to-testbed cluster.yaml")?;
         let cluster = Self { site };
-        cluster.edit(&json!({"etcd": {"nodeLoss": {"timeout": "1m"}}}))?;
+        site.edit(&edits::short_loss_timeout())?;
         cluster.awaits_voters(&["cp-1", "cp-2", "cp-3"])?;
         site.awaits("{.status.health}", "Healthy")?;
         site.run("kubectl -n clusters get secret prod-kubeconfig -o jsonpath={.data.value} | base64 -d >prod.kubeconfig")?;
@@ -53,12 +55,10 @@ impl<'a> Cluster<'a> {
 
     /// Does nothing if the worker is there. Steps with five servers go without it, because two cores are hardly enough for those.
     pub fn add_worker(&self) -> Result<()> {
-        let pool = json!({
-            "apiVersion": "seedbed.dev/v1alpha1", "kind": "NodePool", "metadata": {"name": "prod-workers", "namespace": "clusters"},
-            "spec": {"controlPlaneRef": {"name": "prod"}, "machines": [entry(WORKER)]},
-        });
-        self.site
-            .run(&format!("kubectl apply -f - <<'END'\n{pool}\nEND"))?;
+        Manifest::default()
+            .edited(&with_worker())?
+            .write(&self.site.home("pool.yaml"))?;
+        self.site.run("kubectl apply -f pool.yaml")?;
         self.awaits_health(POOL)
     }
 
@@ -78,23 +78,8 @@ impl<'a> Cluster<'a> {
             .map(drop)
     }
 
-    /// Changes the spec of the ControlPlane.
-    pub fn edit(&self, spec: &Value) -> Result<()> {
-        self.site.edit(&["ControlPlane"], spec)
-    }
-
-    pub fn edit_pool(&self, spec: &Value) -> Result<()> {
-        let patch = json!({"spec": spec});
-        self.site
-            .run(&format!(
-                "kubectl -n clusters patch {POOL} --type=merge -p '{patch}'"
-            ))
-            .map(drop)
-    }
-
     pub fn list(&self, servers: &[impl AsRef<str>], replicas: usize) -> Result<()> {
-        let machines = Vec::from_iter(servers.iter().map(|name| entry(name.as_ref())));
-        self.edit(&json!({"machines": machines, "replicas": replicas}))
+        self.site.edit(&with_servers(servers, replicas))
     }
 
     /// The machines of etcd's voters, in the order of their names.
@@ -229,3 +214,20 @@ impl<'a> Cluster<'a> {
         Journal::read(self.site.state).check_one_writer()
     }
 }
+
+pub fn with_worker() -> Edit {
+    Edit::of(Base::Example).with_object(json!({
+        "apiVersion": "seedbed.dev/v1alpha1", "kind": "NodePool", "metadata": {"name": "prod-workers", "namespace": "clusters"},
+        "spec": {"controlPlaneRef": {"name": "prod"}, "machines": [entry(WORKER)]},
+    }))
+}
+
+fn with_servers(servers: &[impl AsRef<str>], replicas: usize) -> Edit {
+    let machines = Vec::from_iter(servers.iter().map(|name| entry(name.as_ref())));
+    Edit::of(Base::Example).spec(json!({"machines": machines, "replicas": replicas}))
+}
+
+validate![
+    with_worker(),
+    with_servers(&["cp-1", "cp-2", "cp-3", "cp-4"], 3)
+];

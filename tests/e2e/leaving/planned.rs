@@ -6,7 +6,9 @@ use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use testbed::wait::{Hopeless, block_until};
 
-use super::cluster::{Cluster, WORKER, entry};
+use super::cluster::{Cluster, WORKER, entry, with_worker};
+use crate::edits;
+use crate::manifest::{Base, Edit};
 use crate::site::{CONTROL_PLANE, POOL};
 use crate::stage::{MACHINES_LIMIT, SEED_LIMIT, tell};
 use crate::workloads::without_failed_calls;
@@ -73,13 +75,13 @@ pub fn removed_worker(cluster: &Cluster<'_>) -> Result<()> {
         })
     };
     without_failed_calls(site, || {
-        cluster.edit_pool(&json!({"machines": [], "drain": {"timeout": "10s"}}))?;
+        site.patch(POOL, &no_workers())?;
         awaits_block()?;
-        cluster.edit_pool(&json!({"machines": [entry(WORKER)]}))?;
+        site.patch(POOL, &worker_again())?;
         cluster.is_healthy()?;
         cluster.awaits_writer(|node| node == WORKER)?;
 
-        cluster.edit_pool(&json!({"machines": []}))?;
+        site.patch(POOL, &no_workers())?;
         cluster.awaits_row(POOL, WORKER, "drained", |row| row["stage"] == "Draining")?;
         site.run("kubectl -n seedbed-system delete pods -l app.kubernetes.io/name=seedbed --grace-period=0 --force")?;
         awaits_block()?;
@@ -89,7 +91,7 @@ pub fn removed_worker(cluster: &Cluster<'_>) -> Result<()> {
     })?;
     cluster.awaits_health(POOL)?;
     site.run(&format!("echo 'User ubuntu' | cat - .ssh/config >config; seedbed reset prod-workers {WORKER} -n clusters --yes --ssh-config config"))?;
-    cluster.edit_pool(&json!({"machines": [entry(WORKER)], "drain": null}))?;
+    site.patch(POOL, &worker_again())?;
     cluster.awaits_health(POOL)
 }
 
@@ -111,10 +113,9 @@ pub fn reboots(cluster: &Cluster<'_>) -> Result<()> {
         anyhow::Ok(Vec::from_iter(ids.split(' ').map(str::to_owned)))
     };
     let before = boots()?;
-    let reboot = json!({"after": site.run("date -u +%FT%TZ")?});
-    let wait_for = json!([{"apiVersion": "storage.example/v1", "resource": "volumes", "field": "status.robustness", "notIn": ["degraded"]}]);
-    cluster.edit(&json!({"rollout": {"waitFor": wait_for, "reboot": reboot}}))?;
-    cluster.edit_pool(&json!({"rollout": {"reboot": reboot}}))?;
+    let now = site.run("date -u +%FT%TZ")?;
+    site.edit(&waits_for_volumes().and(reboot("ControlPlane", &now)))?;
+    site.patch(POOL, &reboot("NodePool", &now))?;
     for object in [CONTROL_PLANE, POOL] {
         block_until("the wait for the volume", MACHINES_LIMIT, || {
             let turn = site.get(object)?["status"]["turn"].take();
@@ -148,6 +149,46 @@ pub fn reboots(cluster: &Cluster<'_>) -> Result<()> {
             Ok(())
         })
     })?;
-    cluster.edit(&json!({"rollout": {"waitFor": null}}))?;
+    site.edit(&waits_for_nothing())?;
     cluster.awaits_health(POOL)
 }
+
+fn no_workers() -> Edit {
+    Edit::of(Base::Example).after(with_worker()).spec_of(
+        "NodePool",
+        json!({"machines": [], "drain": {"timeout": "10s"}}),
+    )
+}
+
+fn worker_again() -> Edit {
+    Edit::of(Base::Example).after(no_workers()).spec_of(
+        "NodePool",
+        json!({"machines": [entry(WORKER)], "drain": null}),
+    )
+}
+
+fn reboot(kind: &'static str, after: &str) -> Edit {
+    Edit::of(Base::Example)
+        .after(with_worker())
+        .spec_of(kind, json!({"rollout": {"reboot": {"after": after}}}))
+}
+
+fn waits_for_volumes() -> Edit {
+    let volumes = json!({"apiVersion": "storage.example/v1", "resource": "volumes", "field": "status.robustness", "notIn": ["degraded"]});
+    Edit::of(Base::Example).spec(json!({"rollout": {"waitFor": [volumes]}}))
+}
+
+fn waits_for_nothing() -> Edit {
+    Edit::of(Base::Example)
+        .after(waits_for_volumes())
+        .spec(json!({"rollout": {"waitFor": null}}))
+}
+
+validate![
+    no_workers(),
+    worker_again(),
+    reboot("ControlPlane", edits::EXAMPLE_TIME),
+    reboot("NodePool", edits::EXAMPLE_TIME),
+    waits_for_volumes(),
+    waits_for_nothing(),
+];

@@ -10,7 +10,9 @@ use testbed::clients::{Changes, EVERY_KIND, SOME, Work};
 use testbed::stage::condition_of;
 use testbed::wait::{Hopeless, block_until};
 
+use crate::edits;
 use crate::kubelet::CALL;
+use crate::manifest::{Base, Edit, append};
 use crate::site::{CONTROL_PLANE, KUBECONFIG, POOL, Site};
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::status_rules;
@@ -20,6 +22,8 @@ use crate::workloads::{Running, is_healthy, members, without_failed_calls};
 const MOTD: &str = "/etc/motd.d/welcome";
 /// Settings that containerd's unit reads.
 const DROP_IN: &str = "/etc/systemd/system/containerd.service.d/50-user.conf";
+const AUDIT_POLICY: &str = "/etc/kubernetes/pki/audit-policy.yaml";
+const AUDIT_LOG: &str = "/var/log/kubernetes/audit/audit.log";
 
 /// Checks that neither the application nor clients of the API notice a change, and that etcd keeps its members.
 fn unnoticed(
@@ -34,14 +38,6 @@ fn unnoticed(
     tell("life", &format!("{seen:?}"));
     ensure!(members(site)? == before, "etcd has other members");
     seen.check_nothing_failed(changes)
-}
-
-/// A patch that adds an argument to those of the API servers.
-fn with_argument(site: &Site, name: &str, value: &str) -> Result<Value> {
-    let stored = site.get(CONTROL_PLANE)?["spec"]["apiServer"]["extraArgs"].take();
-    let mut arguments = stored.as_array().cloned().unwrap_or_default();
-    arguments.push(json!({"name": name, "value": value}));
-    Ok(json!({"apiServer": {"extraArgs": arguments}}))
 }
 
 pub fn argument_and_certificates(site: &Site) -> Result<()> {
@@ -61,7 +57,7 @@ fn argument(site: &Site) -> Result<()> {
         &site.servers.laptop,
     );
     let watch = Watch::through::<ControlPlane>(laptop.namespace(), laptop.file(KUBECONFIG))?;
-    site.edit(&["ControlPlane"], &with_argument(site, "event-ttl", "2h")?)?;
+    site.edit(&event_ttl())?;
     site.awaits_rollouts(&[CONTROL_PLANE])?;
     check_statuses(&watch.versions_of("prod"))?;
     before.check_restarted(site, &Running::of_each("kube-apiserver", 1..=3), &[])?;
@@ -77,39 +73,15 @@ fn argument(site: &Site) -> Result<()> {
 
 /// No volume is given for the log.
 pub fn audit_log(site: &Site) -> Result<()> {
-    let policy = "/etc/kubernetes/pki/audit-policy.yaml";
-    let log = "/var/log/kubernetes/audit/audit.log";
-    let rules =
-        "{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: Metadata, verbs: [create]}]}";
-    site.run(&format!(
-        "kubectl -n clusters create secret generic audit --from-literal policy='{rules}'"
-    ))?;
-    let before = site.get(CONTROL_PLANE)?["spec"].take();
-    let extended = |list: &Value, more: &[Value]| {
-        Vec::from_iter(list.as_array().into_iter().flatten().chain(more).cloned())
-    };
-    let arguments = [("audit-policy-file", policy), ("audit-log-path", log)]
-        .map(|(name, value)| json!({"name": name, "value": value}));
-    let file = json!({"path": policy, "contentFrom": {"secretKeyRef": {"name": "audit", "key": "policy"}}});
-    let logging = json!({"spec": {
-        "apiServer": {"extraArgs": extended(&before["apiServer"]["extraArgs"], &arguments)},
-        "machineConfig": {"files": extended(&before["machineConfig"]["files"], &[file])},
-    }});
-    site.run(&format!(
-        "kubectl -n clusters patch {CONTROL_PLANE} --type merge -p '{logging}'"
-    ))?;
+    site.write_manifest("audited.yaml", &audited())?;
+    site.run("kubectl apply -f audited.yaml")?;
     site.awaits_rollouts(&[CONTROL_PLANE])?;
     for number in 1..=3 {
-        let check = format!("grep -q audit.k8s.io {log} && test $(stat -c %a {policy}) = 600");
+        let check =
+            format!("grep -q audit.k8s.io {AUDIT_LOG} && test $(stat -c %a {AUDIT_POLICY}) = 600");
         site.server(number).shell_output(&check)?;
     }
-    let undone = json!({"spec": {
-        "apiServer": {"extraArgs": before["apiServer"]["extraArgs"]},
-        "machineConfig": {"files": before["machineConfig"]["files"]},
-    }});
-    site.run(&format!(
-        "kubectl -n clusters patch {CONTROL_PLANE} --type merge -p '{undone}'"
-    ))?;
+    site.run("kubectl apply -f cluster.yaml")?;
     site.awaits_rollouts(&[CONTROL_PLANE])
 }
 
@@ -161,9 +133,8 @@ fn files(setting: &str) -> Value {
 /// Nobody is drained, and no container restarts.
 pub fn files_and_kubelets(site: &Site) -> Result<()> {
     let before = Running::on(site)?;
-    let spec = json!({"machineConfig": files("Environment=GREETING=hello"), "kubelet": {"config": {"maxPods": 99}}});
     unnoticed(site, &SOME, Changes::rollouts(1), || {
-        site.edit(&["ControlPlane", "NodePool"], &spec)?;
+        site.edit(&files_and_more_pods())?;
         site.awaits_rollouts(&[CONTROL_PLANE, POOL])
     })?;
     for server in &site.servers.servers[..4] {
@@ -186,14 +157,14 @@ pub fn files_and_kubelets(site: &Site) -> Result<()> {
 /// machine of each of the `objects`, and the cause has to name these `words`. `may_restart` names what else may, for the first machine.
 fn is_taken_back(
     site: &Site,
-    spec: &Value,
+    edit: &Edit,
     objects: &[&str],
     program: &str,
     words: &[&str],
     may_restart: fn(&str) -> Vec<String>,
 ) -> Result<()> {
     let before = Running::on(site)?;
-    site.write_manifest("wrong.yaml", &[("ControlPlane", &json!({"spec": spec}))])?;
+    site.write_manifest("wrong.yaml", edit)?;
     without_failed_calls(site, || {
         site.run("kubectl apply -f wrong.yaml")?;
         let mut restarted = Vec::new();
@@ -220,20 +191,21 @@ fn is_taken_back(
 
 /// F5.
 pub fn wrong_argument(site: &Site) -> Result<()> {
-    let mut spec = with_argument(site, "max-requests-inflight", "-1")?;
-    // With this probe, the agent gives up after two minutes instead of four.
-    let container = json!({"name": "kube-apiserver", "startupProbe": {"failureThreshold": 12}});
-    let patch = json!({"spec": {"containers": [container]}}).to_string();
-    spec["patches"] = json!([{"target": "kube-apiserver", "patch": patch}]);
     let words = ["kube-apiserver", "--max-requests-inflight"];
     // Without its API server, a Node is not Ready, and the operator leaves it.
     let operator = |machine: &str| vec!["seedbed-".to_owned(), format!("{machine} seedbed")];
-    is_taken_back(site, &spec, &[CONTROL_PLANE], words[0], &words, operator)
+    is_taken_back(
+        site,
+        &fatal_argument(),
+        &[CONTROL_PLANE],
+        words[0],
+        &words,
+        operator,
+    )
 }
 
 /// F7. Only a kubelet on its machine can tell that this cgroup does not exist. It ends at once, so nobody waits for an answer.
 pub fn wrong_kubelet_setting(site: &Site) -> Result<()> {
-    let spec = json!({"kubelet": {"config": {"cgroupRoot": "/missing"}}});
     let words = [
         "kubelet has ended",
         "has some missing paths",
@@ -242,7 +214,7 @@ pub fn wrong_kubelet_setting(site: &Site) -> Result<()> {
     // Workers inherit the setting.
     is_taken_back(
         site,
-        &spec,
+        &missing_cgroup(),
         &[CONTROL_PLANE, POOL],
         "kubelet",
         &words,
@@ -255,12 +227,10 @@ pub fn wrong_file(site: &Site) -> Result<()> {
         let servers = site.servers.servers.iter();
         Vec::from_iter(servers.map(|it| [MOTD, DROP_IN].map(|path| fs::read(it.file(path)).ok())))
     };
-    let spec =
-        json!({"machineConfig": files("ExecStartPre=/bin/sh -c 'echo Error: no way; exit 1'")});
     let before = read();
     is_taken_back(
         site,
-        &spec,
+        &failing_drop_in(),
         &[CONTROL_PLANE],
         "containerd",
         &["containerd does not start"],
@@ -285,7 +255,7 @@ pub fn agent_images(site: &Site) -> Result<()> {
     };
     let own = site.run("kubectl -n seedbed-system get deployment seedbed -o jsonpath={..image}")?;
     unnoticed(site, &SOME, Changes::rollouts(0), || {
-        site.edit(&["ControlPlane"], &json!({"agent": {"image": typo}}))?;
+        site.edit(&agent_image(&typo))?;
         block_until("the status to name the image", MACHINES_LIMIT, || {
             let conditions = site.get(CONTROL_PLANE)?["status"]["conditions"].to_string();
             conditions.find(&typo).context(conditions)
@@ -295,7 +265,7 @@ pub fn agent_images(site: &Site) -> Result<()> {
         for server in &site.servers.servers[..4] {
             server.tag_image(&own, &next)?;
         }
-        site.edit(&["ControlPlane"], &json!({"agent": {"image": next}}))?;
+        site.edit(&agent_image(&next))?;
         block_until("the next agents", MACHINES_LIMIT, || {
             ensure!(
                 have(&next) == [3, 0] && have("") == [3, 0],
@@ -352,3 +322,57 @@ pub fn reboots(site: &Site) -> Result<()> {
     }
     Ok(())
 }
+
+fn event_ttl() -> Edit {
+    Edit::of(Base::Init).argument("apiServer", "event-ttl", "2h")
+}
+
+fn audited() -> Edit {
+    let rules =
+        "{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: Metadata, verbs: [create]}]}";
+    let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "audit", "namespace": "clusters"}, "stringData": {"policy": rules}});
+    let file = json!({"path": AUDIT_POLICY, "contentFrom": {"secretKeyRef": {"name": "audit", "key": "policy"}}});
+    Edit::of(Base::Init)
+        .with_object(secret)
+        .argument("apiServer", "audit-policy-file", AUDIT_POLICY)
+        .argument("apiServer", "audit-log-path", AUDIT_LOG)
+        .modify_spec(move |spec| append(&mut spec["machineConfig"]["files"], file.clone()))
+}
+
+fn files_and_more_pods() -> Edit {
+    let spec = json!({"machineConfig": files("Environment=GREETING=hello"), "kubelet": {"config": {"maxPods": 99}}});
+    Edit::of(Base::Init)
+        .spec(spec.clone())
+        .spec_of("NodePool", spec)
+}
+
+/// With this probe, the agent gives up after two minutes instead of four.
+fn fatal_argument() -> Edit {
+    let container = json!({"name": "kube-apiserver", "startupProbe": {"failureThreshold": 12}});
+    let patch = json!({"spec": {"containers": [container]}}).to_string();
+    edits::fatal_argument().spec(json!({"patches": [{"target": "kube-apiserver", "patch": patch}]}))
+}
+
+fn missing_cgroup() -> Edit {
+    Edit::of(Base::Init).spec(json!({"kubelet": {"config": {"cgroupRoot": "/missing"}}}))
+}
+
+fn failing_drop_in() -> Edit {
+    Edit::of(Base::Init).spec(
+        json!({"machineConfig": files("ExecStartPre=/bin/sh -c 'echo Error: no way; exit 1'")}),
+    )
+}
+
+fn agent_image(image: &str) -> Edit {
+    Edit::of(Base::Init).spec(json!({"agent": {"image": image}}))
+}
+
+validate![
+    event_ttl(),
+    audited(),
+    files_and_more_pods(),
+    fatal_argument(),
+    missing_cgroup(),
+    failing_drop_in(),
+    agent_image("seedbed.invalid/seedbed:2")
+];

@@ -8,6 +8,7 @@ use std::time::Instant;
 use anyhow::{Context, Result, ensure};
 use testbed::wait::block_until;
 
+use crate::manifest::Manifest;
 use crate::site::{CONTROL_PLANE, Site, UP, commands_of_the_readme};
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads::{init_with_a_worker, start_application};
@@ -18,11 +19,14 @@ pub fn interrupted_founding(site: &Site) -> Result<()> {
     site.run(&format!("{init} && fit-to-testbed cluster.yaml"))?;
     refuses_before_it_changes_anything(site, &up)?;
     comes_up_although_it_is_interrupted(site, &up)?;
-    let pool = "(echo ---; sed -n '/^kind: NodePool/,/^---/p' cluster.yaml | sed '1i apiVersion: seedbed.dev/v1alpha1')";
-    site.run(&format!(
-        "mv cluster.yaml first.yaml && {} && {pool} >>first.yaml && mv first.yaml cluster.yaml && {up}",
-        init_with_a_worker()?
-    ))?;
+    let file = site.home("cluster.yaml");
+    let mut manifest = Manifest::read(&file)?;
+    site.run(&init_with_a_worker()?)?;
+    manifest
+        .objects
+        .push(Manifest::read(&file)?.object("NodePool")?.take());
+    manifest.write(&file)?;
+    site.run(&up)?;
     start_application(site)
 }
 

@@ -9,6 +9,8 @@ use testbed::application::Since;
 use testbed::machine::Machine;
 use testbed::wait::block_until;
 
+use crate::edits;
+use crate::manifest::{Base, Edit};
 use crate::site::Site;
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads::members;
@@ -30,8 +32,7 @@ pub fn frozen_holder(site: &Site) -> Result<()> {
 
 /// The server of the operator's leader stays away until its member is removed, and then joins again on its old disk.
 pub fn dead_server(site: &Site) -> Result<()> {
-    let timeout = |value: Value| site.edit(&["ControlPlane"], &json!({"etcd": value}));
-    timeout(json!({"nodeLoss": {"timeout": "1m"}}))?;
+    site.edit(&edits::short_loss_timeout())?;
     let leader = "kubectl -n seedbed-system get lease seedbed -o jsonpath={.spec.holderIdentity}";
     let lost = site.named(&site.run(&format!(
         r#"kubectl -n seedbed-system get pod "$({leader} | cut -d_ -f1)" -o jsonpath={{.spec.nodeName}}"#
@@ -63,7 +64,7 @@ pub fn dead_server(site: &Site) -> Result<()> {
     let data = fs::read_dir(lost.file("/var/lib/etcd"))?.flatten();
     let aside = data.filter(|entry| entry.file_name().to_string_lossy().starts_with("member."));
     ensure!(aside.count() == 1, "the old data was not kept");
-    timeout(Value::Null)
+    site.edit(&default_loss_timeout())
 }
 
 /// Until its Node counts as lost, some calls go to its pods. Lookups have a second try, and another server.
@@ -89,3 +90,11 @@ pub fn power_cut(site: &Site) -> Result<()> {
     ensure!(members(site)? == before, "etcd has other members");
     Ok(())
 }
+
+fn default_loss_timeout() -> Edit {
+    Edit::of(Base::Init)
+        .after(edits::short_loss_timeout())
+        .spec(json!({"etcd": {"nodeLoss": null}}))
+}
+
+validate![default_loss_timeout()];

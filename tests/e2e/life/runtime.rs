@@ -8,6 +8,7 @@ use serde_json::json;
 use testbed::build::{self, NEXT_CONTAINERD as NEXT};
 use testbed::wait::block_until;
 
+use crate::manifest::{Base, Edit};
 use crate::site::{CONTROL_PLANE, POOL, Site};
 use crate::stage::MACHINES_LIMIT;
 use crate::workloads::{Running, is_healthy, without_failed_calls};
@@ -100,17 +101,15 @@ fn fill_mirror(site: &Site) -> Result<()> {
 fn give(
     site: &Site,
     manifest: &str,
-    kind: &str,
-    [program, version, file]: Download,
+    kind: &'static str,
+    download: Download,
     [.., summed]: Download,
 ) -> Result<()> {
     let sum = site
         .servers
         .jump
         .shell_output(&format!("sha256sum </srv/mirror/{summed} | head -c 64"))?;
-    let download = json!({"version": version, "template": format!("https://198.18.0.3/{file}"), "sha256": {"amd64": sum, "arm64": sum}});
-    let patch = json!({"spec": {"machineConfig": {"installation": {program: download}}}});
-    site.write_manifest(manifest, &[(kind, &patch)])?;
+    site.write_manifest(manifest, &installs(kind, download, &sum))?;
     site.run(&format!("kubectl apply -f {manifest}")).map(drop)
 }
 
@@ -124,3 +123,16 @@ fn run_the_next(site: &Site, object: &str, nodes: &str) -> Result<()> {
         Ok(())
     })
 }
+
+fn installs(kind: &'static str, [program, version, file]: Download, sum: &str) -> Edit {
+    let download = json!({"version": version, "template": format!("https://198.18.0.3/{file}"), "sha256": {"amd64": sum, "arm64": sum}});
+    Edit::of(Base::Init).spec_of(
+        kind,
+        json!({"machineConfig": {"installation": {program: download}}}),
+    )
+}
+
+validate![
+    installs("ControlPlane", CONTAINERD, &"0".repeat(64)),
+    installs("NodePool", RUNC, &"0".repeat(64))
+];

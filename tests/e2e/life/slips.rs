@@ -4,6 +4,8 @@ use anyhow::{Result, ensure};
 use serde_json::json;
 use testbed::wait::block_until;
 
+use crate::endpoints;
+use crate::manifest::{Base, Edit};
 use crate::site::{CONTROL_PLANE, POOL, Site, UP_AGREED};
 use crate::stage::MACHINES_LIMIT;
 use crate::workloads::without_failed_calls;
@@ -86,8 +88,7 @@ pub fn kubectl_and_up(site: &Site) -> Result<()> {
     let protection =
         || anyhow::Ok(site.get(POOL)?["metadata"]["annotations"]["seedbed.dev/protected"].take());
     without_failed_calls(site, || {
-        let more = json!({"spec": {"rollout": {"onDrainTimeout": "Delete"}}});
-        site.write_manifest("more.yaml", &[("ControlPlane", &more), ("NodePool", &more)])?;
+        site.write_manifest("more.yaml", &forced_drains())?;
         let up_with_more = "seedbed up -f more.yaml --yes";
         site.run(up_with_more)?;
         ensure!(site.run(&limits)? == "Delete Delete");
@@ -103,15 +104,10 @@ pub fn kubectl_and_up(site: &Site) -> Result<()> {
             == 2;
         ensure!(is_shown && !said.contains("ConfigMap"), "{said}");
 
-        site.run("sed 's/server-4/server-5/; s/10.0.0.14/10.0.0.15/' cluster.yaml >slip.yaml")?;
+        site.write_manifest("slip.yaml", &other_worker())?;
         let said = site.fails("echo n | script -qec 'seedbed up -f slip.yaml' /dev/null")?;
         ensure!(said.contains("server-4"), "{said}");
-        let mut other = more.clone();
-        other["spec"]["network"] = json!({"podCIDRs": ["10.9.0.0/16"]});
-        site.write_manifest(
-            "other.yaml",
-            &[("ControlPlane", &other), ("NodePool", &more)],
-        )?;
+        site.write_manifest("other.yaml", &forced_drains().and(other_pod_range()))?;
         let said = site.fails("seedbed up -f - <other.yaml")?;
         ensure!(
             said.contains("podCIDRs")
@@ -120,8 +116,7 @@ pub fn kubectl_and_up(site: &Site) -> Result<()> {
             "{said}"
         );
 
-        let bare = json!({"metadata": {"annotations": null}});
-        site.write_manifest("bare.yaml", &[("NodePool", &bare)])?;
+        site.write_manifest("bare.yaml", &unprotected_pool())?;
         site.run(&format!(
             "kubectl -n clusters annotate {POOL} seedbed.dev/protected-"
         ))?;
@@ -144,3 +139,32 @@ pub fn stopped_operator(site: &Site) -> Result<()> {
         site.run(&advice).map(drop)
     })
 }
+
+fn forced_drains() -> Edit {
+    let spec = json!({"rollout": {"onDrainTimeout": "Delete"}});
+    Edit::of(Base::Init)
+        .spec(spec.clone())
+        .spec_of("NodePool", spec)
+}
+
+fn other_worker() -> Edit {
+    Edit::of(Base::Init).spec_of(
+        "NodePool",
+        json!({"machines": [endpoints::server(5, "10.0.0.15")]}),
+    )
+}
+
+fn other_pod_range() -> Edit {
+    Edit::of(Base::Init).spec(json!({"network": {"podCIDRs": ["10.9.0.0/16"]}}))
+}
+
+fn unprotected_pool() -> Edit {
+    Edit::of(Base::Init).metadata_of("NodePool", json!({"annotations": null}))
+}
+
+validate![
+    forced_drains(),
+    other_worker(),
+    other_pod_range(),
+    unprotected_pool()
+];

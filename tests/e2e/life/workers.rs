@@ -4,7 +4,9 @@ use anyhow::{Result, ensure};
 use serde_json::json;
 use testbed::wait::block_until;
 
-use crate::site::{POOL, Site, UP};
+use crate::endpoints;
+use crate::manifest::{Base, Edit, items};
+use crate::site::{Site, UP};
 use crate::stage::{MACHINES_LIMIT, soak};
 use crate::workloads::without_failed_calls;
 
@@ -36,10 +38,7 @@ pub fn lost_credentials(site: &Site) -> Result<()> {
 
 /// It joins while the first one is off, and is erased again.
 pub fn second_worker(site: &Site) -> Result<()> {
-    let first = site.get(POOL)?["spec"]["machines"][0].take();
-    let second = json!({"name": "server-5", "address": "10.0.0.15", "providerID": "testbed://five", "ssh": {"destination": "ubuntu@10.0.0.15"}});
-    let both = json!({"spec": {"machines": [second, first]}});
-    site.write_manifest("both.yaml", &[("NodePool", &both)])?;
+    site.write_manifest("both.yaml", &worker_in_front())?;
     site.server(4).power_off()?;
     // If it had booted before the pool's `reboot.after`, it would reboot once it has joined, and the testbed would leave it off.
     let spare = site.server(5);
@@ -89,3 +88,13 @@ fn erase(site: &Site) -> Result<()> {
     ensure!(left.trim() == "precious", "left: {left}");
     site.fails("kubectl get node server-5").map(drop)
 }
+
+fn worker_in_front() -> Edit {
+    let mut worker = endpoints::server(5, "10.0.0.15");
+    worker["providerID"] = json!("testbed://five");
+    Edit::of(Base::Init).modify_spec_of("NodePool", move |spec| {
+        items(&mut spec["machines"]).insert(0, worker.clone())
+    })
+}
+
+validate![worker_in_front()];

@@ -6,7 +6,8 @@ use testbed::by_kubeadm;
 
 use super::keys::ROTATE;
 use super::stolen::{PKI, are_encrypted, is_locked_out, steal};
-use crate::site::on_servers;
+use crate::manifest::{Base, Edit};
+use crate::site::{CONTROL_PLANE, on_servers};
 use crate::stage::{tell, version};
 
 #[test]
@@ -20,10 +21,7 @@ fn an_adopted_cluster_gets_encryption_longer_lives_and_new_keys() -> Result<()> 
             &["nothing was changed", "spec.encryption.enabled"],
         )?;
 
-        let spec = json!({"spec": {"encryption": {"enabled": true}, "certificates": {"caValidity": "175200h"}}});
-        site.run(&format!(
-            "kubectl -n clusters patch controlplanes.seedbed.dev prod --type merge -p '{spec}'"
-        ))?;
+        site.patch(CONTROL_PLANE, &encryption_and_longer_lives())?;
         site.awaits("{.status.certificates.rotation.phase}", "Trusting")?;
         tell(
             "rotation",
@@ -44,3 +42,10 @@ fn an_adopted_cluster_gets_encryption_longer_lives_and_new_keys() -> Result<()> 
         site.run("kubectl wait nodes --all --for condition=Ready && kubectl -n kube-system logs daemonset/kube-proxy").map(drop)
     })
 }
+
+fn encryption_and_longer_lives() -> Edit {
+    Edit::of(Base::Adopted)
+        .spec(json!({"encryption": {"enabled": true}, "certificates": {"caValidity": "175200h"}}))
+}
+
+validate![encryption_and_longer_lives()];

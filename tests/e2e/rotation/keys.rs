@@ -9,7 +9,9 @@ use testbed::firewall;
 use testbed::wait::{Hopeless, block_until};
 
 use super::stolen::{are_encrypted, is_locked_out, use_token};
+use crate::endpoints;
 use crate::journal::{is_at_work, last_change};
+use crate::manifest::{Base, Edit, append};
 use crate::site::{CONTROL_PLANE, POOL, Site, UP};
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads::without_failed_calls;
@@ -133,12 +135,15 @@ fn a_server_lacks_the_new_keys(site: &Site) -> Result<()> {
 /// F44.
 fn a_worker_joins(site: &Site) -> Result<()> {
     awaits(site, "Switching", "")?;
-    let worker = json!({"name": "server-5", "address": "10.0.0.15", "ssh": {"destination": "ubuntu@10.0.0.15"}});
-    let patch = json!([{"op": "add", "path": "/spec/machines/-", "value": worker}]);
-    site.run(&format!(
-        "kubectl -n clusters patch {POOL} --type json -p '{patch}' && seedbed deliver prod-workers server-5 --yes"
-    ))
-    .map(drop)
+    site.patch(POOL, &second_worker())?;
+    site.run("seedbed deliver prod-workers server-5 --yes")
+        .map(drop)
+}
+
+fn second_worker() -> Edit {
+    Edit::of(Base::Init).modify_spec_of("NodePool", |spec| {
+        append(&mut spec["machines"], endpoints::server(5, "10.0.0.15"))
+    })
 }
 
 /// Returns a token that nobody renews.
@@ -224,3 +229,5 @@ pub fn old_copies(site: &Site) -> Result<()> {
     // A copy from the first day has none of the keys. The newest backup has them.
     site.run(&format!("seedbed backup now && rm -r prod.seedbed && cp -r stolen prod.seedbed && {UP} && kubectl get nodes")).map(drop)
 }
+
+validate![second_worker()];

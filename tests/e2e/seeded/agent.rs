@@ -26,6 +26,7 @@ use testbed::wait::block_until;
 use super::NAME;
 use crate::agent_files::reported;
 use crate::cluster::{Cluster, servers};
+use crate::edits;
 use crate::reprovision::wait_idle;
 use crate::stage::{MACHINES_LIMIT, MachineStage, tell};
 use crate::user_data::{self, CloudConfig};
@@ -47,10 +48,7 @@ const SERVERS: [&str; 5] = [
 pub fn first_report(cluster: &Cluster) -> Result<()> {
     let stage = cluster.stage;
     let operator = stage.operator("seedbed-0")?;
-    stage.apply_with(NAME, |object| {
-        object["spec"]["agent"] = agent::enabled();
-        object["spec"]["rollout"] = json!({"strategy": "InPlace"});
-    })?;
+    stage.apply_with(NAME, &edits::agents().and(edits::in_place()))?;
     let machines = cluster.machines()?;
     let machine = &machines[0];
     let booted_from = user_data::parse(&stage.user_data(NAME, machine.name())?);

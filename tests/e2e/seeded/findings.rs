@@ -4,13 +4,15 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use rustix::process::Signal;
-use serde_json::json;
+use serde_json::{Value, json};
 use testbed::firewall;
 use testbed::stage::{NAMESPACE, SEED};
 use testbed::wait::block_until;
 
 use super::NAME;
 use crate::cluster::Cluster;
+use crate::edits;
+use crate::manifest::{Base, Edit};
 use crate::stage::{MachineStage, machine, tell};
 
 const LIMIT: Duration = Duration::from_mins(4);
@@ -72,12 +74,7 @@ pub fn with_kubectl(cluster: &Cluster) -> Result<()> {
         refused?;
         is_healthy()?;
 
-        let unbooted = (4..=6)
-            .map(machine)
-            .map(|(name, address)| json!({"name": format!("new-{name}"), "address": address}));
-        stage.apply_with("new", |object| {
-            object["spec"]["machines"] = unbooted.collect()
-        })?;
+        stage.apply_with("new", &unbooted_machines())?;
         says(
             &shows(stage, "new", &["False", "Warning", "AwaitingMachines"])?,
             "must be set up",
@@ -90,11 +87,7 @@ fn is_not_restored(stage: &MachineStage) -> Result<()> {
         &shows(stage, NAME, &["Warning", "UnreachableFromSeed"])?,
         "so etcd has its quorum",
     )?;
-    stage.apply_object(&json!({
-        "apiVersion": "seedbed.dev/v1alpha1", "kind": "EtcdRestore",
-        "metadata": {"name": "split", "namespace": NAMESPACE},
-        "spec": {"clusterRef": {"kind": "ControlPlane", "name": NAME}, "source": {"survivors": {}}},
-    }))?;
+    stage.add(&edits::restore("split", NAME, &json!({"survivors": {}})))?;
     let object = "etcdrestores.seedbed.dev/split";
     block_until("the refusal of the restore", LIMIT, || {
         says(
@@ -106,3 +99,12 @@ fn is_not_restored(stage: &MachineStage) -> Result<()> {
         .kubectl(&["-n", NAMESPACE, "delete", object])
         .map(drop)
 }
+
+fn unbooted_machines() -> Edit {
+    let machines = (4..=6)
+        .map(machine)
+        .map(|(name, address)| json!({"name": format!("new-{name}"), "address": address}));
+    Edit::of(Base::Demo).spec(json!({"machines": Value::from_iter(machines)}))
+}
+
+validate![unbooted_machines()];

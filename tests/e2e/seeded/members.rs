@@ -4,25 +4,31 @@
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
-use serde_json::{Value, json};
+use serde_json::Value;
 use testbed::machine::Machine;
 use testbed::stage::NAMESPACE;
 use testbed::wait::block_until;
 
 use super::NAME;
 use crate::cluster::Cluster;
-use crate::membership::{annotate, boot_as, leader, wait_members};
-use crate::stage::{MACHINES_LIMIT, SEED_LIMIT, machine};
+use crate::edits;
+use crate::manifest::{Base, Edit, items};
+use crate::membership::{annotate, boot_as, entry, leader, wait_members};
+use crate::stage::{MACHINES_LIMIT, SEED_LIMIT};
 use crate::{etcd, kills};
 
 /// Has the spec list so many machines, with the shortest timeout for lost ones.
 pub fn list_machines(cluster: &Cluster, count: u8) -> Result<()> {
-    let mut machines = cluster.stage.get("controlplane", NAME)?["spec"]["machines"].take();
-    let list = machines.as_array_mut().context("no machines")?;
-    let new = (1..=count).skip(list.len()).map(machine);
-    list.extend(new.map(|(name, address)| json!({"name": name, "address": address})));
-    let spec = json!({"machines": machines, "etcd": {"nodeLoss": {"timeout": "1m"}}});
-    cluster.stage.patch("controlplane", &cluster.name, &spec)
+    cluster.edit(&more_machines(count))
+}
+
+fn more_machines(count: u8) -> Edit {
+    Edit::of(Base::Demo)
+        .and(edits::short_loss_timeout())
+        .modify_spec(move |spec| {
+            let machines = items(&mut spec["machines"]);
+            machines.extend((1..=count).skip(machines.len()).map(entry));
+        })
 }
 
 /// Waits for a member that has not started and is not among the `known` slots, and boots its machine with a fresh disk.
@@ -155,3 +161,5 @@ pub fn five_and_back(cluster: &Cluster) -> Result<()> {
         writer.end()?.check_went_on()
     })
 }
+
+validate![more_machines(5)];

@@ -15,6 +15,7 @@ use super::NAME;
 use super::deletion;
 use super::scan::Needles;
 use crate::cluster::{Cluster, soon};
+use crate::manifest::{Base, Edit};
 use crate::node_pools::{pool, wait_pool, wait_serving_certificate, worker};
 use crate::pods;
 use crate::stage::{MACHINES_LIMIT, MachineStage, SEED_LIMIT, soak, tell};
@@ -32,26 +33,7 @@ const LATE: (&str, Ipv4Addr) = ("l-15", Ipv4Addr::new(198, 18, 0, 25));
 pub fn node_pools(cluster: &Cluster) -> Result<()> {
     let (stage, machines) = (cluster.stage, cluster.serving()?);
     let mut operator = stage.operator("seedbed-0")?;
-    let names: Vec<Value> = LISTED
-        .iter()
-        .map(|(name, _)| json!({"name": name}))
-        .collect();
-    pool(
-        stage,
-        NAME,
-        "listed",
-        json!({
-            "machines": names,
-            "labels": {"tier": "web"},
-            "serverTLSBootstrap": true,
-            "drain": {"timeout": "20s"},
-            "rollout": {"onDrainTimeout": "Delete"},
-        }),
-    )?;
-    let open = json!({"maxNodes": 2, "token": {"ttl": "2m"}, "drain": {"timeout": "20s"}});
-    pool(stage, NAME, "open", open)?;
-    let late = json!({"machines": [{"name": LATE.0}], "token": {"ttl": "1m"}});
-    pool(stage, NAME, "late", late)?;
+    stage.add(&three_pools(NAME)?)?;
 
     let published = Instant::now();
     let mut workers = Vec::new();
@@ -256,7 +238,7 @@ fn comes_while_nobody_is_there(cluster: &Cluster<'_>, machine: &Machine) -> Resu
 fn taken_out(stage: &MachineStage, cluster: &Cluster<'_>, workers: &[Arc<Machine>]) -> Result<()> {
     let gone = LISTED[2].0;
     pods::run_protected(cluster, gone)?;
-    stage.patch("nodepool", "listed", &json!({"replicas": 2}))?;
+    stage.patch("nodepool", "listed", &two_listed()?)?;
     let began = Instant::now();
     block_until("the budget to hold the drain", SEED_LIMIT, || {
         let listed = status(stage, "listed")?.to_string();
@@ -325,3 +307,26 @@ fn workers_outlive_their_control_plane(cluster: &Cluster<'_>) -> Result<()> {
     })?;
     wait_pool(cluster.stage, "listed", "Ready")
 }
+
+fn three_pools(cluster: &str) -> Result<Edit> {
+    let listed = json!({
+        "machines": LISTED.map(|(name, _)| json!({"name": name})),
+        "labels": {"tier": "web"},
+        "serverTLSBootstrap": true,
+        "drain": {"timeout": "20s"},
+        "rollout": {"onDrainTimeout": "Delete"},
+    });
+    let open = json!({"maxNodes": 2, "token": {"ttl": "2m"}, "drain": {"timeout": "20s"}});
+    let late = json!({"machines": [{"name": LATE.0}], "token": {"ttl": "1m"}});
+    Ok(pool(cluster, "listed", listed)?
+        .and(pool(cluster, "open", open)?)
+        .and(pool(cluster, "late", late)?))
+}
+
+fn two_listed() -> Result<Edit> {
+    Ok(Edit::of(Base::Demo)
+        .after(three_pools("demo")?)
+        .spec_of("NodePool", json!({"replicas": 2})))
+}
+
+validate![three_pools("demo")?, two_listed()?];

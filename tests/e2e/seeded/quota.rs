@@ -5,19 +5,14 @@ use serde_json::json;
 use testbed::wait::block_until;
 
 use crate::cluster::Cluster;
+use crate::edits;
 use crate::reprovision::wait_idle;
 use crate::stage::MACHINES_LIMIT;
 
 pub fn full_of_objects(cluster: &Cluster) -> Result<()> {
     cluster.stage.with_operator(|stage| {
         let set_quota = |mebibytes: u64| {
-            let argument =
-                json!({"name": "quota-backend-bytes", "value": (mebibytes << 20).to_string()});
-            stage.patch(
-                "controlplane",
-                &cluster.name,
-                &json!({"etcd": {"extraArgs": [argument]}}),
-            )?;
+            cluster.edit(&edits::quota(mebibytes))?;
             wait_idle(cluster, MACHINES_LIMIT)
         };
         let store = |number: u32| {

@@ -21,7 +21,9 @@ use testbed::wait::block_until;
 use super::members::boot_next;
 use super::{NAME, alerts};
 use crate::cluster::Cluster;
-use crate::reprovision::{edit, wait_idle};
+use crate::edits;
+use crate::manifest::{Base, Edit};
+use crate::reprovision::wait_idle;
 use crate::stage::{MachineStage, tell};
 
 const LIMIT: Duration = Duration::from_secs(10 * 60);
@@ -251,12 +253,7 @@ fn back_up(cluster: &Cluster<'_>) -> Result<(S3, String)> {
     progress::output(Command::new("age-keygen").args(["-o", &file]))?;
     let recipient = progress::output(Command::new("age-keygen").args(["-y", &file]))?;
     stage.apply_object(&credentials(&s3))?;
-    let backup =
-        json!({"schedule": "0 0 29 2 *", "s3": s3.spec(), "recipients": [recipient.trim()]});
-    edit(
-        cluster,
-        &json!({"op": "add", "path": "/spec/backup", "value": backup}),
-    )?;
+    cluster.edit(&backups_on_request(&s3.spec(), recipient.trim()))?;
     wait_idle(cluster, LIMIT)?;
     seedbed(cluster, &["backup", "now"], &[])?;
     stage.wait_for_condition(NAME, "BackedUp", LIMIT)?;
@@ -265,7 +262,7 @@ fn back_up(cluster: &Cluster<'_>) -> Result<(S3, String)> {
 
 /// Their store ends with the step.
 fn end_backups(cluster: &Cluster<'_>) -> Result<()> {
-    edit(cluster, &json!({"op": "remove", "path": "/spec/backup"}))?;
+    cluster.edit(&default_backups())?;
     wait_idle(cluster, LIMIT)
 }
 
@@ -365,3 +362,20 @@ fn set_aside(machine: &Machine) -> Result<usize> {
     let aside = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with("member."));
     Ok(aside.count())
 }
+
+fn backups_on_request(s3: &Value, recipient: &str) -> Edit {
+    let backup = json!({"schedule": "0 0 29 2 *", "s3": s3, "recipients": [recipient]});
+    Edit::of(Base::Demo).modify_spec(move |spec| spec["backup"] = backup.clone())
+}
+
+fn default_backups() -> Edit {
+    let earlier = backups_on_request(&edits::example_bucket(), edits::EXAMPLE_RECIPIENT);
+    Edit::of(Base::Demo)
+        .after(earlier)
+        .spec(json!({"backup": null}))
+}
+
+validate![
+    backups_on_request(&edits::example_bucket(), edits::EXAMPLE_RECIPIENT),
+    default_backups()
+];

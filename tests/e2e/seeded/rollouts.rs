@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use anyhow::{Result, ensure};
-use serde_json::json;
 use testbed::agent::bring_image;
 use testbed::clients::{Changes, SOME};
 use testbed::machine::Machine;
@@ -14,8 +13,9 @@ use testbed::wait::{Hopeless, block_until};
 use super::NAME;
 use super::members::{boot_next, list_machines};
 use crate::cluster::Cluster;
+use crate::edits;
 use crate::kills;
-use crate::reprovision::{ARGUMENT, add_argument, check_machines, give_back, wait_idle};
+use crate::reprovision::{check_machines, give_back, new_argument, wait_idle};
 use crate::stage::{MACHINES_LIMIT, tell};
 
 pub fn reboots(cluster: &Cluster) -> Result<()> {
@@ -54,11 +54,10 @@ fn reboot_all(cluster: &Cluster<'_>, machines: &[Arc<Machine>]) -> Result<()> {
 pub fn reimaged(cluster: &Cluster) -> Result<()> {
     kills::with_an_operator(cluster.stage, NAME, |stage| {
         list_machines(cluster, 4)?;
-        let spec = json!({"rollout": {"strategy": "Reprovision"}});
-        cluster.stage.patch("controlplane", &cluster.name, &spec)?;
+        cluster.edit(&edits::by_reimaging())?;
         wait_idle(cluster, MACHINES_LIMIT)?;
         let (load, mut booted) = (cluster.load(&SOME)?, Vec::new());
-        add_argument(cluster, ARGUMENT)?;
+        cluster.edit(&new_argument())?;
         for _ in 0..3 {
             bring_image(&stage.state, &*boot_next(cluster, &mut booted)?)?;
             give_back(cluster)?;

@@ -6,37 +6,31 @@ use anyhow::{Context, Result, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
-use testbed::agent;
 use testbed::stage::NAMESPACE;
 use testbed::wait::block_until;
 
 use crate::cluster::Cluster;
-use crate::renewal::bring_up_with;
+use crate::edits;
+use crate::manifest::{Base, Edit, items};
+use crate::membership::entry;
+use crate::renewal::bring_up;
 use crate::reprovision::{wait_failed, wait_idle};
-use crate::stage::{MACHINES_LIMIT, MachineStage, SEED_LIMIT, machine, tell};
+use crate::stage::{MACHINES_LIMIT, MachineStage, SEED_LIMIT, tell};
 
 const SOAK: Duration = Duration::from_mins(1);
 
 /// Returns the follower.
 pub fn found(stage: &MachineStage) -> Result<Cluster<'_>> {
-    let found = |name, number, follows: Value| {
-        let (machine, address) = machine(number);
-        let (cluster, _) = bring_up_with(stage, name, |spec| {
-            let own = json!({"replicas": 1, "endpoint": null, "machines": [{"name": machine, "address": address}],
-                "rollout": {"strategy": "InPlace", "follows": follows}, "podCheck": {"disabled": true}});
-            json_patch::merge(spec, &own);
-        })?;
-        anyhow::Ok(cluster)
-    };
-    found("staging", 1, Value::Null)?;
-    found("production", 2, json!({"name": "staging", "soak": "1m"}))
+    bring_up(stage, "staging", one_server(1))?;
+    let (follower, _) = bring_up(stage, "production", following())?;
+    Ok(follower)
 }
 
 /// The follower gets it first.
-fn commit(follower: &Cluster, spec: &Value) -> Result<()> {
+fn commit(follower: &Cluster, edit: &Edit) -> Result<()> {
     ["production", "staging"]
         .iter()
-        .try_for_each(|name| follower.stage.patch("controlplane", name, spec))
+        .try_for_each(|name| follower.stage.patch("controlplane", name, edit))
 }
 
 /// Approves what a cluster asks for, such as the restart of its only server.
@@ -95,24 +89,16 @@ pub fn wrong_changes(follower: &Cluster) -> Result<()> {
         );
         Ok(())
     };
-    let arguments =
-        follower.stage.get("controlplane", "staging")?["spec"]["apiServer"]["extraArgs"].take();
-    commit(
-        follower,
-        &json!({"apiServer": {"extraArgs": [{"name": "max-requests-inflight", "value": "-1"}]}}),
-    )?;
+    commit(follower, &edits::fatal_argument())?;
     approve(&leader)?;
     wait_failed(&leader, MACHINES_LIMIT)?;
     stays_out()?;
 
-    commit(
-        follower,
-        &json!({"apiServer": {"extraArgs": arguments}, "agent": {"image": "seedbed.invalid/missing:1"}}),
-    )?;
+    commit(follower, &missing_agent_image())?;
     stays_out()?;
     let trials = follower.kubectl(&["get", "pods", "-n", "kube-system", "-o", "name"])?;
     ensure!(!trials.contains("agent-trial"), "{trials}");
-    commit(follower, &json!({"agent": agent::enabled()}))?;
+    commit(follower, &edits::agents())?;
     wait_idle(&leader, MACHINES_LIMIT).and_then(|()| wait_idle(follower, MACHINES_LIMIT))?;
     // Its agent would do this after ten minutes, and until then the leader has a finding.
     let server = follower.stage.named("cp-1")?;
@@ -123,10 +109,7 @@ pub fn wrong_changes(follower: &Cluster) -> Result<()> {
 
 pub fn sound_change(follower: &Cluster) -> Result<()> {
     let leader = Cluster::new(follower.stage, "staging");
-    commit(
-        follower,
-        &json!({"scheduler": {"extraArgs": [{"name": "v", "value": "3"}]}}),
-    )?;
+    commit(follower, &verbose_scheduler())?;
     approve(&leader)?;
     wait_idle(&leader, MACHINES_LIMIT)?;
     let began = Instant::now();
@@ -155,21 +138,16 @@ pub fn argo_cd(cluster: &Cluster) -> Result<()> {
     for object in serde_saphyr::from_multiple::<Value>(
         &block.replace("clusters/prod", "clusters/production"),
     )? {
-        match object["kind"] == "ControlPlane" {
-            true => stage.patch("controlplane", &cluster.name, &object["spec"])?,
-            false => stage.apply_object(&object)?,
+        if object["kind"] == "ControlPlane" {
+            cluster.edit(&Edit::from_the_manual(&object))?;
+        } else {
+            stage.apply_object(&object)?;
         }
     }
     let old = block_until("the credential", SEED_LIMIT, || kubeconfig(stage))?;
     connects(stage, &old)?;
 
-    let rotation =
-        json!({"after": format!("{:.0}", jiff::Timestamp::now()), "keys": ["ClusterCA"]});
-    stage.patch(
-        "controlplane",
-        &cluster.name,
-        &json!({"certificates": {"rotation": rotation}}),
-    )?;
+    cluster.edit(&new_cluster_ca())?;
     block_until("the end of the old credential", MACHINES_LIMIT, || {
         let status = cluster.status()?;
         let (rollout, rotation) = (&status["rollout"], &status["certificates"]["rotation"]);
@@ -209,3 +187,39 @@ fn connects(stage: &MachineStage, kubeconfig: &Value) -> Result<()> {
     std::fs::write(&file, kubeconfig.to_string())?;
     stage.seed.get_from(&file, "/api/v1/nodes").map(drop)
 }
+
+fn one_server(number: u8) -> Edit {
+    edits::in_place().spec(json!({"replicas": 1, "endpoint": null, "machines": [entry(number)], "podCheck": {"disabled": true}}))
+}
+
+fn following() -> Edit {
+    one_server(2).spec(json!({"rollout": {"follows": {"name": "staging", "soak": "1m"}}}))
+}
+
+/// It takes the fatal argument back.
+fn missing_agent_image() -> Edit {
+    Edit::of(Base::Demo)
+        .after(edits::agents().and(edits::fatal_argument()))
+        .modify_spec(|spec| drop(items(&mut spec["apiServer"]["extraArgs"]).pop()))
+        .spec(json!({"agent": {"image": "seedbed.invalid/missing:1"}}))
+}
+
+fn verbose_scheduler() -> Edit {
+    Edit::of(Base::Demo).argument("scheduler", "v", "3")
+}
+
+fn new_cluster_ca() -> Edit {
+    let rotation =
+        json!({"after": format!("{:.0}", jiff::Timestamp::now()), "keys": ["ClusterCA"]});
+    Edit::of(Base::Demo)
+        .after(one_server(1))
+        .spec(json!({"certificates": {"rotation": rotation}}))
+}
+
+validate![
+    one_server(1),
+    following(),
+    missing_agent_image(),
+    verbose_scheduler(),
+    new_cluster_ca()
+];

@@ -6,6 +6,7 @@ use serde_json::json;
 use testbed::servers::Servers;
 use testbed::{netns, progress};
 
+use crate::manifest::{Base, Edit};
 use crate::site::{Site, UP};
 use crate::stage::tell;
 use crate::workloads::{is_healthy, start_application};
@@ -52,9 +53,7 @@ pub fn only_public_addresses(site: &Site) -> Result<()> {
     tell("rented", &of_init);
     let refusal = site.fails(&format!("{UP} --check"))?;
     ensure!(of_init.contains("allowPublicAddresses") && refusal.contains("allowPublicAddresses"));
-    let firewall = json!({"allowPublicAddresses": true, "allowAnyVXLANSource": true});
-    let patch = json!({"spec": {"firewall": firewall}});
-    site.write_manifest("cluster.yaml", &[("ControlPlane", &patch)])?;
+    site.change(&open_pod_network())?;
     let of_up = site.run(&format!("{UP} --check"))?;
     let rules = |said: &str, firewall: &str| {
         let mut lines = said
@@ -119,3 +118,10 @@ fn add_private_network(site: &Servers) -> Result<()> {
     }
     Ok(())
 }
+
+fn open_pod_network() -> Edit {
+    Edit::of(Base::Init)
+        .spec(json!({"firewall": {"allowPublicAddresses": true, "allowAnyVXLANSource": true}}))
+}
+
+validate![open_pod_network()];

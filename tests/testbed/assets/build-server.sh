@@ -17,7 +17,7 @@ printf '#!/bin/sh\nexit 101\n' >usr/sbin/policy-rc.d
 chmod 0755 usr/sbin/policy-rc.d
 export DEBIAN_FRONTEND=noninteractive
 chroot . apt-get update -q
-chroot . apt-get install -y -q --no-install-recommends openssh-server sudo age
+chroot . apt-get install -y -q --no-install-recommends openssh-server sudo age jq
 chroot . apt-get purge -y -q cloud-init runc containernetworking-plugins iptables conntrack ethtool
 chroot . apt-get clean
 rm -rf usr/sbin/policy-rc.d var/lib/apt/lists/*
@@ -66,36 +66,32 @@ restrict_oom_score_adj = true
 END
 
 case $(uname -m) in x86_64) arch=amd64 ;; *) arch=arm64 ;; esac
-# The first is for a manifest of 0.3.0, and the second for any other.
-versioned="" installation=""
-# The releases that the mirror has.
-for release in containerd=2.3.9 runc=1.4.5 cniPlugins=1.9.1; do
-    program=${release%=*}
-    download="template: https://$mirror/$program, sha256: {$arch: $(sha256sum <"srv/mirror/$program" | head -c 64)}"
-    versioned+="s|^\\(      $program: {version: [0-9.]*\\)}|\\1, $download}|;"
-    installation+="\\n      $program: {version: ${release#*=}, $download}"
-done
-cat >usr/local/bin/fit-to-testbed <<END
-#!/bin/sh
-# Edits a manifest for servers that are containers without the internet. Usage: fit-to-testbed FILE
-file=\$1
-# add FIELD LINES puts lines below a field of the ControlPlane's spec.
-add() {
-    sed '1!{/^---/q}' "\$file" | grep -q "^  \$1:" || sed -i "s|^  preset:.*|&\\\\n  \$1:|" "\$file"
-    sed -i "0,/^  \$1:/s||&\$2|" "\$file"
+download() { # program, version that the mirror has
+    printf '"%s": {"version": "%s", "template": "https://%s/%s", "sha256": {"%s": "%s"}}' \
+        "$1" "$2" $mirror "$1" $arch "$(sha256sum <"srv/mirror/$1" | head -c 64)"
 }
-sed -i 's|^  version: .*|  version: $(srv/mirror/kubelet --version | cut -d' ' -f2)|' "\$file"
-if grep -q '^  preset:' "\$file"; then
-    add machineConfig '\\n    installation:$installation'
-    add kubeProxy '\\n    config: {conntrack: {maxPerCore: 0}}'
-    [ -e /sys/fs/cgroup/cgroup.controllers ] || grep -q failCgroupV1 "\$file" || add kubelet '\\n    config: {failCgroupV1: false}'
-    add kubelet '\\n    source:\\n      url: {template: https://$mirror/kubelet}'
-    grep -q 'name: policies' "\$file" || add addons '\\n  - {name: policies, disabled: true}'
-    exit
-fi
-sed -i -e '$versioned' -e 's|^    installation: {}|    installation:$installation|' \\
-    -e 's|^      url: {}|      url: {template: https://$mirror/kubelet}|' \\
-    -e '/name: network-policies/d' \\
-    -e 's|^  addons:|  kubeProxy:\\n    config: {conntrack: {maxPerCore: 0}}\\n&|' "\$1"
+cat >etc/testbed-spec.json <<END
+{
+    "version": "$(srv/mirror/kubelet --version | cut -d' ' -f2)",
+    "machineConfig": {"installation": {$(download containerd 2.3.9), $(download runc 1.4.5), $(download cniPlugins 1.9.1)}},
+    "kubeProxy": {"config": {"conntrack": {"maxPerCore": 0}}},
+    "kubelet": {"source": {"url": {"template": "https://$mirror/kubelet"}}}
+}
+END
+cat >usr/local/bin/fit-to-testbed <<'END'
+#!/bin/bash
+# Edits a manifest for servers that are containers without the internet. Usage: fit-to-testbed FILE
+set -euo pipefail
+has_cgroup_v2=true
+[ -e /sys/fs/cgroup/cgroup.controllers ] || has_cgroup_v2=false
+# kubectl only turns the YAML into JSON here.
+kubectl patch --local --filename "$1" --type merge --patch '{}' --output json |
+    jq --raw-output --slurpfile fitted /etc/testbed-spec.json --argjson has_cgroup_v2 $has_cgroup_v2 '
+        "---", if .kind != "ControlPlane" then . else .spec |= (
+            . * $fitted[0]
+            | if $has_cgroup_v2 then . else .kubelet.config.failCgroupV1 = false end
+            | if any(.addons[]?; .name == "policies") then . else .addons += [{name: "policies", disabled: true}] end
+        ) end' >"$1.fitted"
+mv "$1.fitted" "$1"
 END
 chmod 0755 usr/local/bin/fit-to-testbed
