@@ -329,7 +329,7 @@ fn event_ttl() -> Edit {
 
 fn audited() -> Edit {
     let rules =
-        "{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: Metadata, verbs: [create]}]}";
+        "apiVersion: audit.k8s.io/v1\nkind: Policy\nrules: [{level: Metadata, verbs: [create]}]\n";
     let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "audit", "namespace": "clusters"}, "stringData": {"policy": rules}});
     let file = json!({"path": AUDIT_POLICY, "contentFrom": {"secretKeyRef": {"name": "audit", "key": "policy"}}});
     Edit::of(Base::Init)
