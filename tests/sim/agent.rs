@@ -231,7 +231,7 @@ fn take_change(world: &mut World, name: &str, body: &[u8]) -> Response {
     }
     let refusal = agent.check(&change, &machine.disk, now).err();
     let refusal = refusal.map(|refusal| refusal.to_string());
-    let told = described(&change, name, machine);
+    let description = described(&change, name, machine);
     let own = change
         .files
         .get(AGENT_MANIFEST)
@@ -254,7 +254,7 @@ fn take_change(world: &mut World, name: &str, body: &[u8]) -> Response {
     } else if own.is_none() || !keeps_pods {
         make(world, name, &change);
     }
-    world.log.say(told);
+    world.log.say(description);
     respond(204, "")
 }
 

@@ -96,12 +96,12 @@ fn kubectl_is_enough_to_go_back_to_a_backup() {
         let start = user.said().len();
         user.approves_restore().await;
 
-        let said = user.said().split_off(start);
+        let output = user.said().split_off(start);
         assert_eq!(user.mark(), "wanted");
-        assert!(user.has_kube_proxy_setting(), "{said}");
-        assert_eq!(user.status("ControlPlane", "/readyReplicas"), 3, "{said}");
+        assert!(user.has_kube_proxy_setting(), "{output}");
+        assert_eq!(user.status("ControlPlane", "/readyReplicas"), 3, "{output}");
         assert_eq!(
-            said.matches("cp-4 restarts its kubelet").count(),
+            output.matches("cp-4 restarts its kubelet").count(),
             1,
             "{}",
             user.to_do()
@@ -110,8 +110,8 @@ fn kubectl_is_enough_to_go_back_to_a_backup() {
         let warnings = user.world().warnings.clone();
         assert_eq!(warnings, [""; 0], "{}", user.said().split_off(start));
         assert!(
-            !said.contains("is Critical") && !said.contains("somebody"),
-            "{said}"
+            !output.contains("is Critical") && !output.contains("somebody"),
+            "{output}"
         );
 
         assert_says(&user.to_do(), &["old data on cp-1, cp-2, cp-3"]);

@@ -99,8 +99,9 @@ impl World {
             .workloads
             .values()
             .flat_map(|it| it.store.all("ValidatingWebhookConfiguration"));
-        all.any(|it| {
-            it["webhooks"][0]["failurePolicy"] == "Fail" && it["webhooks"][0]["rules"].is_null()
+        all.any(|configuration| {
+            let webhook = &configuration["webhooks"][0];
+            webhook["failurePolicy"] == "Fail" && webhook["rules"].is_null()
         })
     }
 

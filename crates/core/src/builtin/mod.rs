@@ -161,7 +161,8 @@ pub fn render(spec: &ControlPlaneSpec, builtin: &Builtin) -> Result<Rendered, St
 /// The image of one of the addons of `spec`.
 pub fn image(spec: &ControlPlaneSpec, builtin: &Builtin) -> String {
     let known = known(builtin.name);
-    let mirror = (spec.image_repository.as_deref()).filter(|it| *it != DEFAULT_REPOSITORY);
+    let mirror = spec.image_repository.as_deref();
+    let mirror = mirror.filter(|repository| *repository != DEFAULT_REPOSITORY);
     let repository = builtin.image_repository.as_deref().or(mirror);
     let repository = repository.unwrap_or(known.repository);
     format!("{repository}/{}:{}", known.image, builtin.version)

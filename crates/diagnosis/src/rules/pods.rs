@@ -74,7 +74,8 @@ pub(super) fn finding(
     fault: &NodeFault,
     machine: Option<&Machine<'_>>,
 ) -> Finding {
-    let (cause, node) = (cause(fault), fault.node.as_deref());
+    let cause = cause(fault);
+    let node = fault.node.as_deref();
     let (failure, advice) = words(cause);
     let names = |nodes: &[String]| joined(nodes.iter().map(String::as_str));
     let mut finding = Finding::new(

@@ -93,7 +93,8 @@ fn an_upgrade_that_is_given_up_before_it_has_begun_changes_no_etcd() {
         let status = json!({"ledger": ledger, "members": members});
         published_next(object, json!({"status": status}), BTreeMap::new())
     };
-    let (old, new) = (Some("3.6.18"), Some("3.7.5"));
+    let old = Some("3.6.18");
+    let new = Some("3.7.5");
     let goes_back = "v1.36.8 with etcd 3.6.18-0";
     assert_eq!(now([old, old], None), goes_back);
     assert_eq!(now([old, old], Some("Pull")), goes_back);
