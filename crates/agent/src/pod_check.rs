@@ -7,7 +7,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use futures::future::join_all;
-use seedbed_core::workload::pod_check::{CLOSED_PORT, ECHO_PORT, Failures, PEERS, PEERS_FILE, PORT_CLOSED, PORT_OPEN, READY_PORT};
+use seedbed_core::workload::pod_check::{
+    CLOSED_PORT, ECHO_PORT, Failures, PEERS, PEERS_FILE, PORT_CLOSED, PORT_OPEN, READY_PORT,
+};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, lookup_host};
 use tokio::task::JoinSet;
@@ -114,7 +116,10 @@ async fn round(
 /// That message cannot be written.
 pub async fn knock(probe: IpAddr) -> io::Result<()> {
     let is_open = stays_open((probe, CLOSED_PORT).into()).await;
-    std::fs::write(TERMINATION_LOG, if is_open { PORT_OPEN } else { PORT_CLOSED })
+    std::fs::write(
+        TERMINATION_LOG,
+        if is_open { PORT_OPEN } else { PORT_CLOSED },
+    )
 }
 
 /// A plugin may need a moment to learn of a new pod.
@@ -186,7 +191,10 @@ mod tests {
         let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let echoing = listener.local_addr().unwrap();
         let _echo = serve(listener);
-        let found = tokio::join!(stays_open(echoing), stays_open(silent.local_addr().unwrap()));
+        let found = tokio::join!(
+            stays_open(echoing),
+            stays_open(silent.local_addr().unwrap())
+        );
         assert_eq!(found, (true, false));
     }
 

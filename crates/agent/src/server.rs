@@ -420,7 +420,10 @@ async fn post_node(State(agent): State<Arc<Agent>>, body: Bytes) -> Response {
 }
 
 async fn post_kubelet(State(agent): State<Arc<Agent>>, body: Bytes) -> Response {
-    take(agent, move |settings, _| node::restart_kubelet(settings, &body)).await
+    take(agent, move |settings, _| {
+        node::restart_kubelet(settings, &body)
+    })
+    .await
 }
 
 async fn post_metadata(

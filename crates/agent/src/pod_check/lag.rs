@@ -106,7 +106,11 @@ mod tests {
         let every_third_is_stale = || {
             asked.set(asked.get() + 1);
             let is_stale = asked.get() % 3 == 0;
-            ready(if is_stale { Err(io::Error::other("no such name")) } else { Ok(()) })
+            ready(if is_stale {
+                Err(io::Error::other("no such name"))
+            } else {
+                Ok(())
+            })
         };
         assert_eq!(all_resolve(every_third_is_stale).await, Some(false));
         assert_eq!(all_resolve(|| ready(Ok(()))).await, Some(true));

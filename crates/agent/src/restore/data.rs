@@ -167,7 +167,9 @@ impl Data<'_> {
             let entry = entry?;
             let name = entry.file_name();
             let name = name.to_string_lossy();
-            let numbers = name.strip_prefix("member.").and_then(|rest| rest.split_once('.'));
+            let numbers = name
+                .strip_prefix("member.")
+                .and_then(|rest| rest.split_once('.'));
             let is_number = |text: &str| text.parse::<u64>().is_ok();
             if numbers.is_some_and(|(time, process)| is_number(time) && is_number(process)) {
                 fs::remove_dir_all(entry.path())?;
