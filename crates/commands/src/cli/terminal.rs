@@ -112,9 +112,8 @@ impl Reporter for Terminal {
         if took >= SLOW_STEP {
             self.say("done", &format!("{step} ({} s)", took.as_secs()));
         }
-        // Tests interrupt a debug build after each step in turn: it stops after the first one that a file does not list yet.
-        let file = std::env::var_os("SEEDBED_TEST_STEPS").filter(|_| cfg!(debug_assertions));
-        let Some(file) = file else {
+        // Tests interrupt the release binary after each step in turn: it stops after the first one that a file does not list yet.
+        let Some(file) = std::env::var_os("SEEDBED_TEST_STEPS") else {
             return true;
         };
         let taken = std::fs::read_to_string(&file).unwrap_or_default();
