@@ -20,14 +20,14 @@ demo: ## run a three-node control plane on this machine; ARGS=--upgrade lets you
 	cargo build --locked --workspace --bins --examples
 	$${CARGO_TARGET_DIR:-target}/debug/testbed --name demo demo $(ARGS)
 
-test: ## run the everyday tests, and list the other suites; GROUP="lint seed" runs those instead, RESUME=1 only what has not passed
+test: ## run the everyday tests, and list the other suites; GROUP="lint seed" runs those instead, GROUP=all each of them, RESUME=1 only what has not passed
 	@tests/run.sh $(GROUP)
 
 fuzz: ## fuzz each target for ten minutes, two and a half hours in all; SECONDS=60 TARGETS="requests keys" for less
 	@FUZZ_SECONDS=$(or $(SECONDS),600) tests/fuzz.sh $(TARGETS)
 
-soak: ## run every suite at its full length, for hours; GROUP=vm runs only that one, RESUME=1 what has not passed
-	@SEEDBED_SOAK=1 tests/run.sh $(or $(GROUP),all)
+soak: ## run every suite and the release group at full length, for hours; GROUP=release runs only that group, RESUME=1 what has not passed
+	@SEEDBED_SOAK=1 tests/run.sh $(or $(GROUP),all release)
 
 bench: ## run the benchmarks of docs/benchmarks.md; ARGS=latency runs only that one
 	@tests/bench.sh $(ARGS)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Runs suites of tests, the cheapest part first. Goes on after a failure, records each result, and ends with a table. The lints,
 # the scenarios and the search run in the background, and report at the end. .config/nextest.toml defines the suites.
-# Usage: tests/run.sh [SUITE...]   (default: the suite "default"; "all": every one; --list: names the others)
+# Usage: tests/run.sh [SUITE...]   (default: the suite "default"; --list: names the others)
+# "release" stands for the suites of the release group, and "all" for the others.
 # With RESUME=1, it runs only what has not passed yet.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -11,6 +12,17 @@ cd "$(dirname "$0")/.."
 . tests/runner/record.sh
 
 suites() { sed -n 's/^\[profile\.\([a-z0-9_-]*\)\]$/\1/p' .config/nextest.toml; }
+
+expand() { # suite or group...
+    local name
+    for name; do
+        case $name in
+            all) suites | sed '/^layouts$/,$d' ;;
+            release) suites | sed -n '/^layouts$/,$p' ;;
+            *) echo "$name" ;;
+        esac
+    done
+}
 
 # The test targets that the filters of suites name, in that order. `lib` stands for the unit tests of every crate.
 targets_of() { # suite...
@@ -50,8 +62,8 @@ finish() {
     for group in "${asides[@]}"; do
         kill -- "-$group" 2>/dev/null || true
     done
-    others=$(suites | grep -v ^soak- | grep -vxF "$(printf '%s\n' "${wanted[@]}")" | xargs) || true
-    [ -z "$others" ] || say "left out: $others. Run one with make test GROUP=NAME, or all with make soak"
+    others=$(expand all | grep -vxF "$(printf '%s\n' "${wanted[@]}")" | xargs) || true
+    [ -z "$others" ] || say "left out: $others. Run one with make test GROUP=NAME, or all with GROUP=all"
     [ "$stopped" = 0 ] || say "stopped early"
     say "results, recorded in $record. RESUME=1 runs only what has not passed"
     table "$stopped" >"$logs/summary" || status=1
@@ -181,6 +193,12 @@ journey_of() { # suite
     jq --raw-output '."rust-suites"[].testcases | to_entries[] | select(.value."filter-match".status == "matches").key' "$work/$1.json"
 }
 
+# Machines run the binary that users get, except in `default`, which has no time to build it. `hostile` checks how long other
+# objects wait, which we promise only for that binary.
+needs_release_binary() { # suite, part
+    [ "$1" = hostile ] || [[ $2 = e2e && $1 != default ]]
+}
+
 run_part() { # suite, part
     local suite=$1 part=$2 status=0 tests test
     mapfile -t tests < <(pending "$suite" "$part")
@@ -189,21 +207,24 @@ run_part() { # suite, part
     # The other suites need the Kubernetes releases that the testbed builds. `make soak` tries the newest one in more suites.
     export SEEDBED_READY_MADE=helm
     case $suite in
-        default | incidents | life | rotation | gitops | leaving | vm | soak-systems) SEEDBED_READY_MADE+=" kubernetes" ;;
-        addons | subnets | adopted | awkward | seeded | layouts | faults | mistakes) [ "${SEEDBED_SOAK:-}" = 1 ] || SEEDBED_READY_MADE+=" kubernetes" ;;
+        default | vm | soak-systems) SEEDBED_READY_MADE+=" kubernetes" ;;
+        repair | restore | provision) [ "${SEEDBED_SOAK:-}" = 1 ] || SEEDBED_READY_MADE+=" kubernetes" ;;
     esac
+    if needs_release_binary "$suite" "$part"; then
+        local -x SEEDBED_PROGRAM=${SEEDBED_PROGRAM:-}
+        if [ -z "$SEEDBED_PROGRAM" ]; then
+            build/optimized.sh seedbed seedbed || return 0
+            SEEDBED_PROGRAM=$(realpath "${CARGO_TARGET_DIR:-target}/release/seedbed")
+        fi
+    fi
     local exact=(--exact "${tests[@]}") kind=$part
     [ -z "$(steps_of "$suite")" ] || kind=steps
     case $kind in
         steps) STEPS=${tests[*]} with_libtest "$@" --exact "$(journey_of "$suite")" 2>&1 | to_the_end note_events "$@" ;;
         e2e | etcd | machines) with_nextest "$@" "${exact[@]}" | to_the_end note_events "$@" quietly ;;
         *)
-            case $suite-$part in
-                # These check how long other objects wait, which we promise only for the release build.
-                hostile-seed) build/optimized.sh seedbed seedbed || exit ;;
-                # These mostly wait for API servers.
-                *-seed) exact+=(--test-threads=$((2 * $(nproc)))) ;;
-            esac
+            # These mostly wait for API servers.
+            [ "$suite-$part" = hostile-seed ] || [ "$part" != seed ] || exact+=(--test-threads=$((2 * $(nproc))))
             with_libtest "$@" --include-ignored "${exact[@]}" | to_the_end note_events "$@"
             ;;
     esac 2>&1 </dev/null | to_the_end tee "$logs/$suite-$part.log" || status=$?
@@ -215,8 +236,7 @@ run_part() { # suite, part
     fi
 }
 
-wanted=("${@:-default}")
-[ "${wanted[*]}" != all ] || mapfile -t wanted < <(suites)
+mapfile -t wanted < <(expand "${@:-default}")
 is_wanted() { [[ " ${wanted[*]} " = *" $1 "* ]]; }
 
 mkdir -p "$logs"
@@ -249,12 +269,17 @@ say prerequisites
 packages=(openssl jq)
 ! is_wanted lint || packages+=(shellcheck)
 ! is_wanted oracles && ! is_wanted etcd || packages+=(cloud-init)
-! is_wanted hostile && ! is_wanted release || packages+=(musl-gcc=musl-tools)
+for suite in "${wanted[@]}"; do
+    if [ "$suite" = dist ] || needs_release_binary "$suite" "$(targets_of "$suite" | tail -n 1)"; then
+        packages+=(musl-gcc=musl-tools)
+        break
+    fi
+done
 tests/testbed/prerequisites.sh "${packages[@]}"
 nextest=$(tool cargo-nextest 0.9.132 0)
 cargo metadata --locked --no-deps --format-version 1 >"$work/cargo.json"
 
-! is_wanted release || plan_tests release semver check
+! is_wanted dist || plan_tests dist semver check
 if is_wanted lint; then
     for name in format shellcheck dependencies lints runner; do
         plan_tests lint "$name" check
@@ -280,7 +305,16 @@ for suite in "${wanted[@]}"; do
     [ "$suite" = lint ] || plan_suite "$suite"
 done
 
+await_the_background() {
+    local name
+    for name in scenarios lints dependencies search; do
+        [ -z "${asides[$name]:-}" ] || await "$name"
+    done
+}
+
 for suite in "${wanted[@]}"; do
+    # The suites after these run alone.
+    [[ $suite =~ ^(default|lint|search|simulator|oracles)$ ]] || await_the_background
     for part in $(parts_of "$suite"); do
         case $suite-$part in
             # The scenarios' clock is simulated, so they can wait for whatever CPU time other tests leave.
@@ -288,12 +322,10 @@ for suite in "${wanted[@]}"; do
             search-*) aside search 19 run_part "$suite" "$part" ;;
             lint-lints) aside lints 19 check lint lints lints ;;
             lint-runner) check lint runner tests/runner/test.sh "$nextest" ;;
-            lint-* | release-semver) ;;
+            lint-* | dist-semver) ;;
             *) run_part "$suite" "$part" ;;
         esac
     done
 done
-check release semver tests/semver.sh
-for name in scenarios lints dependencies search; do
-    [ -z "${asides[$name]:-}" ] || await "$name"
-done
+check dist semver tests/semver.sh
+await_the_background

@@ -1,18 +1,18 @@
 //! `seedbed adopt` of clusters that the real kubeadm has made, their life afterwards, and the way back.
 
-mod one_server;
-mod seed;
-mod three_servers;
+mod keys;
+pub mod one_server;
+pub mod seed;
+pub mod three_servers;
 mod upgrade;
 
 use anyhow::Result;
 use serde_json::json;
 use testbed::by_kubeadm;
 
-use crate::journey;
 use crate::manifest::{Base, Edit};
-use crate::site::{PLANS, Site, Steps, on_servers};
-use crate::stage::version;
+use crate::outcome::{Manager, Observed};
+use crate::site::{PLANS, Site, on_servers};
 
 pub use self::upgrade::upgrade_after_adoption;
 
@@ -21,27 +21,9 @@ const ADOPT: &str = "seedbed adopt -f cluster.yaml --yes";
 const PLAN: &str = "seedbed plan prod -n clusters";
 const ADMIN: &str = "kubectl --kubeconfig admin.conf";
 
-const THREE_SERVERS: Steps = steps![
-    three_servers::refusals,
-    three_servers::no_restart,
-    seed::separate_seed,
-];
-const ONE_SERVER: Steps = steps![
-    one_server::expired_certificates,
-    // Unlike the other steps, it does not give the cluster back to kubeadm.
-    one_server::growth,
-];
-
-#[test]
-fn journey() {
-    journey::run(&[
-        (THREE_SERVERS, |steps| {
-            on_cluster(3, &version()?, |site| steps.run(|step| step(site)))
-        }),
-        (ONE_SERVER, |steps| {
-            on_cluster(1, &version()?, |site| steps.run(|step| step(site)))
-        }),
-    ]);
+/// While kubeadm manages it.
+pub fn observed<'a>(site: &'a Site) -> Observed<'a> {
+    site.observed_with("/root/admin.conf", Manager::Kubeadm)
 }
 
 /// Of four servers, so many get the control plane, and the next one is a worker.

@@ -8,14 +8,15 @@ use serde_json::{Value, json};
 use testbed::checkout;
 use testbed::wait::block_until;
 
+use crate::cilium;
 use crate::endpoints::{node_local, virtual_ip_ends, worker_reaches_the_api};
+use crate::journey::Journey;
 use crate::manifest::{Base, Edit};
 use crate::site::{CONTROL_PLANE, Site, Steps, UP, UP_AGREED, on_servers};
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads::{
-    application_works, is_healthy, no_pod_was_blamed, start_application, without_failed_calls,
+    application_works, checked, is_healthy, start_application, without_failed_calls,
 };
-use crate::{cilium, journey};
 
 const STEPS: Steps = steps![
     cilium::policies,
@@ -27,12 +28,14 @@ const STEPS: Steps = steps![
 
 #[test]
 fn journey() {
-    journey::run(&[(STEPS, |steps| {
-        on_servers(4, "10.0.0.10", |site| {
-            found(site)?;
-            steps.run(|step| step(site).and_then(|()| is_healthy(site)))
+    Journey::default()
+        .leg(STEPS, |steps| {
+            on_servers(4, "10.0.0.10", |site| {
+                found(site)?;
+                steps.run(|step| checked(site, step))
+            })
         })
-    })]);
+        .end();
 }
 
 fn found(site: &Site) -> Result<()> {
@@ -79,9 +82,10 @@ fn policies(site: &Site) -> Result<()> {
     })?;
     // The finding would come after about a minute.
     thread::sleep(Duration::from_secs(90));
+    ensure!(site.condition("PodsWorking")? == "True");
     let findings = site.json("seedbed status prod -o json")?["findings"].to_string();
     ensure!(!findings.contains("PoliciesNotEnforced"), "{findings}");
-    no_pod_was_blamed(site)?;
+    site.observed().check_no_false_finding()?;
     site.run("kubectl delete networkpolicy -A --field-selector metadata.name=deny")
         .map(drop)
 }

@@ -16,6 +16,7 @@ use testbed::wait::block_until;
 
 use crate::audit::{Audit, Request};
 use crate::manifest::Edit;
+use crate::outcome::{Manager, Observed};
 use crate::stage::{MACHINES_LIMIT, MachineStage, SEED_LIMIT, WORKLOAD_AUDIT, WORKLOAD_USER};
 
 /// A ControlPlane on the stage.
@@ -79,6 +80,22 @@ impl<'a> Cluster<'a> {
 
     pub fn edit(&self, edit: &Edit) -> Result<()> {
         self.stage.patch("controlplane", &self.name, edit)
+    }
+
+    pub fn observed(&self) -> Result<Observed<'_>> {
+        let stage = self.stage;
+        Ok(Observed {
+            state: &stage.state,
+            history: &stage.history,
+            netns: stage.seed.netns(),
+            kubeconfig: self.kubeconfig()?.to_owned(),
+            manager: Manager::Seedbed {
+                seed: stage.seed.admin_kubeconfig(),
+                control_plane: &self.name,
+                has_preset: false,
+            },
+            call_logs: stage.call_logs(),
+        })
     }
 
     /// Its status.

@@ -6,22 +6,25 @@ use anyhow::{Result, ensure};
 use serde_json::Value;
 use testbed::wait::block_until;
 
+use crate::conformance;
+use crate::journey::Journey;
 use crate::site::{Site, Steps, commands_of_the_readme, on_servers};
 use crate::stage::{MACHINES_LIMIT, tell};
-use crate::{conformance, journey};
 
 const STEPS: Steps = steps![conformance::serial, conformance::parallel];
 
 #[test]
 fn journey() {
-    journey::run(&[(STEPS, |steps| {
-        on_servers(3, "10.0.0.10", |site| {
-            let _registry = testbed::conformance::install(site.state, &site.servers)?;
-            let [init, up] = commands_of_the_readme()?;
-            site.run(&format!("{init} && fit-to-testbed cluster.yaml && {up}"))?;
-            steps.run(|step| step(site))
+    Journey::default()
+        .leg(STEPS, |steps| {
+            on_servers(3, "10.0.0.10", |site| {
+                let _registry = testbed::conformance::install(site.state, &site.servers)?;
+                let [init, up] = commands_of_the_readme()?;
+                site.run(&format!("{init} && fit-to-testbed cluster.yaml && {up}"))?;
+                steps.run(|step| step(site))
+            })
         })
-    })]);
+        .end();
 }
 
 /// These include the disruptive ones.

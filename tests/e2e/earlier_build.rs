@@ -12,13 +12,13 @@ use testbed::release::Release;
 use testbed::stage::{check_up_to_date, condition_of, program};
 use testbed::wait::block_until;
 
-use crate::aged::last_release;
 use crate::cluster::Cluster;
 use crate::edits;
 use crate::manifest::{Base, Edit};
 use crate::renewal::containers;
 use crate::reprovision::{approve, new_argument, wait_idle};
 use crate::stage::{self, MACHINES_LIMIT, MachineStage, SEED_LIMIT, tell};
+use crate::upgrade::last_release;
 
 const NAME: &str = "earlier";
 const EARLIER_IMAGE: &str = "seedbed.dev/testbed/seedbed:earlier";

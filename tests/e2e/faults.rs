@@ -1,15 +1,15 @@
-//! Causes the faults of tests/offline/docs/faults.md on three running machines, while a client writes. Faults that only test a
-//! decision of the operator are scenarios, and those that people cause are the journey `mistakes`.
+//! Causes the faults of tests/offline/docs/faults.md on three running machines, as steps of the suite `provision`. Faults that only
+//! test a decision of the operator are scenarios.
 
 pub mod addons;
-mod agents;
+pub mod agents;
 mod deaths;
 pub mod kubelets;
-mod machines;
-mod operators;
+pub mod machines;
+pub mod operators;
 pub mod people;
 pub mod pods;
-mod trial;
+pub mod trial;
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -18,46 +18,9 @@ use anyhow::Result;
 use testbed::{checkout, progress};
 
 use self::trial::Trial;
-use crate::journey::{self, Step};
-use crate::stage;
 
 /// Causes a fault while all machines are to get a change, and repairs it. Does not wait until they have the change.
 pub type Fault = fn(&mut Trial) -> Result<()>;
-
-const STEPS: &[Step<Fault>] = steps![
-    agents::agent_is_killed,
-    agents::killed_before_its_note,
-    agents::disk_is_full,
-    agents::disk_is_read_only,
-    pods::pod_never_answers,
-    kubelets::node_is_not_ready,
-    machines::power_is_cut,
-    machines::api_server_is_silent,
-    operators::two_at_once,
-    pods::nobody_leads,
-    machines::member_is_cut_off,
-    kubelets::systemd_stands_still,
-    machines::containerd_restarts,
-];
-
-#[test]
-fn journey() {
-    run(STEPS);
-}
-
-pub fn run(faults: &[Step<Fault>]) {
-    journey::run(&[(faults, |steps| {
-        stage::on_stage(|stage| {
-            let mut trial = Trial::found(stage, "faults")?;
-            steps.run(|fault| {
-                let writer = trial.cluster.writer()?;
-                fault(&mut trial)?;
-                trial.check_whole()?;
-                writer.end()?.check_went_on()
-            })
-        })
-    })]);
-}
 
 /// Faults that no journey or scenario causes, with the reasons.
 const LEFT_OUT: &[(&str, &str)] = &[

@@ -1,32 +1,46 @@
 //! Clusters that a seed sets up by itself on plain servers: from the quickstart, and from commits to `examples/gitops`.
 //!
-//! The seed is one more server, so the operator and the delivery run as real pods, with the chart's rights.
+//! The seed is one more server, and pulls the images that buildah has made of the Dockerfile. So the operator and the delivery run
+//! as real pods, with the chart's rights.
 
 mod commits;
+mod images;
 mod quickstart;
 mod repository;
 mod seeds;
 
-use std::fs;
+use anyhow::Result;
 
-use anyhow::{Context, Result};
-use testbed::checkout;
-
+use self::images::Images;
 use self::repository::Repository;
-use crate::journey::{self, Step};
-use crate::site::{KUBECONFIG, Site, on_servers};
+use crate::journey::{Journey, Step};
+use crate::leaving::cluster::Cluster;
+use crate::leaving::{faults, planned};
+use crate::separate_seed::make_seed;
+use crate::site::on_servers;
 
-type Steps = &'static [Step<fn(&Repository<'_>) -> Result<()>>];
+/// The number of the seed's server.
+const SEED: u8 = 7;
 
-/// The seed is from Helm. This leg has no use for Flux.
-const QUICKSTART: Steps = steps![quickstart::as_written, quickstart::lost_seed];
-/// The seed is from `up`, and no registry has Seedbed's image. Servers 1 to 3 serve, 4 is a spare, 5 and 6 are for workers.
-const COMMITS: Steps = steps![
+type OnCluster = fn(&Cluster<'_>) -> Result<()>;
+type OnRepository = fn(&Repository<'_>) -> Result<()>;
+
+/// Servers 1 to 5 are `cp-1` to `cp-5`, and 6 is the worker.
+const WITH_KUBECTL: &[Step<OnCluster>] = steps![
+    quickstart::as_written,
+    quickstart::lost_seed,
+    planned::five_to_three,
+    faults::cut_off_server,
+    faults::server_declared_gone,
+    planned::removed_worker,
+];
+/// Servers 1 to 3 serve, 4 is a spare, and 5 and 6 are for workers.
+const WITH_FLUX: &[Step<OnRepository>] = steps![
+    seeds::seed_from_git,
     commits::argument,
     commits::backup_and_restore,
     commits::stopped_kubelet,
     commits::awkward_worker,
-    seeds::flux_takes_over,
     seeds::rebuilt_and_restored_seed,
     // It leaves server-1 off.
     commits::dead_server,
@@ -34,49 +48,38 @@ const COMMITS: Steps = steps![
 
 #[test]
 fn journey() {
-    journey::run(&[
-        (QUICKSTART, |steps| {
-            on_servers(4, "10.0.0.10", |site| {
-                make_seed(site, 4)?;
-                let repository = Repository::without_flux(site);
-                steps.run(|step| step(&repository))
+    // Built first, because a cluster that runs would slow this down.
+    let images = Images::build().unwrap();
+    testbed::flux::programs().unwrap();
+    Journey::default()
+        .leg(WITH_KUBECTL, |steps| {
+            on_servers(SEED, "10.0.0.10", |site| {
+                make_seed(site, SEED)?;
+                let _registry = images.publish(site)?;
+                let cluster = Cluster { site };
+                if !steps.begin_with("as_written") {
+                    quickstart::as_written(&cluster)?;
+                }
+                steps.run(|step| {
+                    site.with_one_holder(|| step(&cluster))?;
+                    cluster.observed().check()
+                })
             })
-        }),
-        (COMMITS, |steps| {
-            on_servers(7, "10.0.0.10", |site| {
-                make_seed(site, 7)?;
-                let repository = Repository::found(site)?;
-                steps.run(|step| step(&repository).and_then(|()| repository.is_healthy()))
+        })
+        .leg(WITH_FLUX, |steps| {
+            on_servers(SEED, "10.0.0.10", |site| {
+                make_seed(site, SEED)?;
+                let _registry = images.publish(site)?;
+                let repository = Repository::start(site)?;
+                if !steps.begin_with("seed_from_git") {
+                    seeds::seed_from_git(&repository)?;
+                }
+                steps.run(|step| {
+                    site.with_one_holder(|| step(&repository))?;
+                    repository.is_healthy()?;
+                    repository.observed().check()
+                })
             })
-        }),
-    ]);
-}
-
-/// Makes a seed of one server, which kubectl reaches from then on.
-pub fn make_seed(site: &Site, number: u8) -> Result<()> {
-    site.run(&format!(
-        "set -e; seedbed init ubuntu@10.0.0.1{number} --name seed --without metrics-server >seed.yaml; fit-to-testbed seed.yaml
-         seedbed up -f seed.yaml; install -D seed.seedbed/kubeconfig {KUBECONFIG}"
-    ))
-    .map(drop)
-}
-
-/// Installs the delivery in that seed, as the manual says.
-pub fn add_the_delivery(site: &Site) -> Result<()> {
-    site.run(
-            "set -e; echo 'User ubuntu' | cat - .ssh/config >config
-             kubectl -n seedbed-system create secret generic clusters-ssh --from-file=key=.ssh/id_ed25519 --from-file=.ssh/known_hosts --from-file=config",
-        )?;
-    let manual = fs::read_to_string(checkout().join("docs/delivery.md"))?;
-    let install = manual
-        .split("```sh\n")
-        .find(|block| block.starts_with("helm template"));
-    let install = install
-        .and_then(|block| block.split("```").next())
-        .context("no helm template")?;
-    site.run(&format!(
-        "set -eo pipefail\n{}",
-        install.replace("prod.seedbed", "seed.seedbed")
-    ))?;
-    Ok(())
+        })
+        .end();
 }

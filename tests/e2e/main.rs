@@ -1,5 +1,5 @@
-//! End-to-end tests with real components: a seed, the operator as the chart installs it, and machines that boot from their
-//! Secrets with cloud-init.
+//! End-to-end tests with real components: plain servers with SSH, or a seed with the operator as the chart installs it, and machines
+//! that boot from their Secrets with cloud-init.
 //!
 //! Each test has its own network and machines. `.config/nextest.toml` says which suite runs which tests, and how many run at once;
 //! `cargo test` knows no such limit. Some have longer parts that only `make soak` runs.
@@ -24,8 +24,6 @@ mod kstatus;
 mod minimal;
 #[path = "../support/status_rules.rs"]
 mod status_rules;
-#[path = "../support/steps.rs"]
-mod steps;
 #[path = "../support/user_data.rs"]
 mod user_data;
 
@@ -34,10 +32,7 @@ mod journey;
 #[macro_use]
 mod manifest;
 
-mod addons;
 mod adopted;
-mod aged;
-mod awkward;
 mod cilium;
 mod cluster;
 mod conformance;
@@ -51,29 +46,30 @@ mod external_etcd;
 mod faults;
 mod gitops;
 mod in_place;
-mod incidents;
 mod journal;
 mod kills;
 mod kubelet;
 mod layouts;
 mod leaving;
-mod life;
 mod main_job;
 mod membership;
-mod mistakes;
+mod minor_releases;
 mod next_release;
 mod node_pools;
 mod older_release;
+mod operate;
 mod operator_killed;
+mod outcome;
 mod pods;
+mod provision;
 mod renewal;
+mod repair;
 mod reprovision;
 mod rescue;
-mod rotation;
-mod seeded;
+mod restore;
+mod separate_seed;
 mod site;
 mod stage;
-mod subnets;
 mod temporary_seed;
 mod upgrade;
 mod watch;

@@ -14,7 +14,7 @@ fn a_cluster_from_a_manifest_outlives_a_server() -> Result<()> {
         let cluster = Cluster::found(site, 5)?;
         replaced_server(&cluster)?;
         cluster.list(&["cp-1", "cp-2", "cp-3", "cp-4"], 3)?;
-        cluster.is_healthy()?;
+        cluster.observed().check()?;
         cluster.kubectl("create configmap acknowledged")?;
 
         site.server(1).unplug()?;

@@ -174,6 +174,14 @@ pub fn append(list: &mut Value, item: Value) {
     }
 }
 
+/// Adds to a list, in place of an item with the same value of this `key`.
+pub fn replace_by(list: &mut Value, key: &str, item: Value) {
+    if let Value::Array(items) = list {
+        items.retain(|other| other[key] != item[key]);
+    }
+    append(list, item);
+}
+
 pub fn items(list: &mut Value) -> &mut Vec<Value> {
     list.as_array_mut().expect("a list")
 }

@@ -8,7 +8,7 @@ use testbed::checkout;
 use testbed::machine::Machine;
 use testbed::wait::block_until;
 
-use crate::addons::metrics;
+use crate::operate::metrics;
 use crate::site::{Site, json_in};
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads::application_works;
@@ -20,7 +20,7 @@ pub fn lost_quorum(site: &Site) -> Result<()> {
     let restore = format!("{restore} --yes");
     replace_a_member(site)?;
     site.run("kubectl create configmap acknowledged")?;
-    let [first, second, survivor, _] = &site.servers.servers[..] else {
+    let [first, second, survivor, ..] = &site.servers.servers[..] else {
         unreachable!()
     };
     // A follower writes its database within 100 ms.

@@ -1,8 +1,13 @@
 //! Plain servers with SSH, and a laptop from which a user runs Seedbed and kubectl.
 
+pub mod incidents;
+
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
-use std::time::Instant;
+use std::sync::Mutex;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::{Value, json};
@@ -11,10 +16,11 @@ use testbed::machine::Machine;
 use testbed::servers::Servers;
 use testbed::stage::check_up_to_date;
 use testbed::wait::{Hopeless, block_until};
-use testbed::{StateDir, checkout};
+use testbed::{StateDir, checkout, netns, progress};
 
 use crate::journey::Step;
 use crate::manifest::{Edit, Manifest};
+use crate::outcome::{CallLog, History, Manager, Observed};
 use crate::stage::{MACHINES_LIMIT, tell};
 
 pub const UP: &str = "seedbed up -f cluster.yaml";
@@ -26,12 +32,16 @@ pub const KUBECONFIG: &str = "/root/prod.seedbed/kubeconfig";
 pub const CONTROL_PLANE: &str = "controlplanes.seedbed.dev/prod";
 pub const POOL: &str = "nodepools.seedbed.dev/prod-workers";
 
-pub type Steps = &'static [Step<fn(&Site) -> Result<()>>];
+pub type OnSite = fn(&Site) -> Result<()>;
+pub type Steps = &'static [Step<OnSite>];
 
 pub struct Site<'a> {
     pub state: &'a StateDir,
     pub servers: Servers,
+    pub history: History,
     virtual_ip: &'a str,
+    /// The numbers of the servers whose Nodes may turn NotReady in the present step.
+    sick: Mutex<BTreeSet<u8>>,
 }
 
 /// Runs a test on new servers. An error has their logs.
@@ -44,7 +54,9 @@ pub fn on_servers(
     let site = Site {
         state,
         servers: Servers::start(state, count)?,
+        history: History::default(),
         virtual_ip,
+        sick: Mutex::default(),
     };
     test(&site).map_err(|error| anyhow!("{error:#}\n{}", site.report()))
 }
@@ -241,18 +253,77 @@ impl Site<'_> {
         )
     }
 
-    /// The machine that has the virtual IP. Two are a failure.
-    pub fn holder(&self) -> Result<&Machine> {
+    /// The README's cluster, which is its own seed.
+    pub fn observed(&self) -> Observed<'_> {
+        self.observed_with(KUBECONFIG, self.seedbed("prod"))
+    }
+
+    /// The seed that kubectl reaches, for a ControlPlane with a preset.
+    pub fn seedbed<'a>(&self, control_plane: &'a str) -> Manager<'a> {
+        Manager::Seedbed {
+            seed: self.servers.laptop.file(KUBECONFIG),
+            control_plane,
+            has_preset: true,
+        }
+    }
+
+    /// `kubeconfig` is a path on the laptop.
+    pub fn observed_with<'a>(&'a self, kubeconfig: &str, manager: Manager<'a>) -> Observed<'a> {
+        let laptop = &self.servers.laptop;
+        Observed {
+            state: self.state,
+            history: &self.history,
+            netns: Some(laptop.namespace()),
+            kubeconfig: laptop.file(kubeconfig),
+            manager,
+            call_logs: self.servers.servers.iter().map(CallLog::of).collect(),
+        }
+    }
+
+    /// The machines that are on, and have the virtual IP.
+    fn with_virtual_ip(&self) -> Result<Vec<&Machine>> {
         let mut holders = Vec::new();
         for server in self.servers.servers.iter().filter(|server| server.is_on()) {
-            let shown = server.exec(&["ip", "address", "show", "to", self.virtual_ip])?;
+            let mut ip = netns::command(Some(server.namespace()), "ip");
+            let shown = progress::output(ip.args(["address", "show", "to", self.virtual_ip]))?;
             holders.extend((!shown.trim().is_empty()).then_some(server));
         }
+        Ok(holders)
+    }
+
+    /// The machine that has the virtual IP. Two are a failure.
+    pub fn holder(&self) -> Result<&Machine> {
+        let mut holders = self.with_virtual_ip()?;
         ensure!(
             holders.len() < 2,
             Hopeless("two machines have the address".to_owned())
         );
         holders.pop().context("no machine has the address")
+    }
+
+    /// Checks that two machines never have the virtual IP meanwhile.
+    pub fn with_one_holder(&self, work: impl FnOnce() -> Result<()>) -> Result<()> {
+        if self.virtual_ip.is_empty() {
+            return work();
+        }
+        let (working, done) = mpsc::channel::<()>();
+        std::thread::scope(|scope| {
+            let watching = scope.spawn(move || {
+                while done.recv_timeout(Duration::from_secs(1)) == Err(RecvTimeoutError::Timeout) {
+                    // Twice, because the address can move from one machine to the next during a look.
+                    let holders = self.with_virtual_ip()?;
+                    let names = Vec::from_iter(holders.iter().map(|holder| holder.name()));
+                    ensure!(
+                        names.len() < 2 || self.with_virtual_ip()?.len() < 2,
+                        "{names:?} had the virtual IP at once"
+                    );
+                }
+                Ok(())
+            });
+            let result = work();
+            drop(working);
+            result.and(watching.join().expect("the watcher does not panic"))
+        })
     }
 
     /// Waits until the API answers at the virtual IP on another machine.

@@ -19,6 +19,7 @@ use testbed::{Component, StateDir, example, process};
 use crate::audit::Audit;
 use crate::cluster::Cluster;
 use crate::manifest::{Edit, Manifest};
+use crate::outcome::{CallLog, History};
 
 /// Longest wait for anything that needs only the seed.
 pub const SEED_LIMIT: Duration = Duration::from_secs(120);
@@ -38,6 +39,7 @@ pub struct MachineStage {
     pub audit: Audit,
     machines: Mutex<BTreeMap<String, Arc<Machine>>>,
     pub load_balancer: LoadBalancer,
+    pub history: History,
 }
 
 impl Deref for MachineStage {
@@ -85,6 +87,7 @@ impl MachineStage {
             stage,
             machines: Mutex::default(),
             load_balancer,
+            history: History::default(),
         })
     }
 
@@ -166,6 +169,11 @@ impl MachineStage {
     /// Provides a machine with a fresh disk and the user data of its Secret, switched off.
     pub fn provision(&self, cluster: &str, name: &str, address: Ipv4Addr) -> Result<Arc<Machine>> {
         self.machine_from(name, address, &self.stage.user_data(cluster, name)?)
+    }
+
+    pub fn call_logs(&self) -> Vec<CallLog> {
+        let machines = lock(&self.machines);
+        Vec::from_iter(machines.values().map(|machine| CallLog::of(machine)))
     }
 
     /// A machine that was provided earlier.

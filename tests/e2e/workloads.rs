@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
-use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use testbed::application::{self, Journal, Since};
+use testbed::application::Since;
 use testbed::wait::block_until;
 
+use crate::manifest::Edit;
 use crate::site::{Site, commands_of_the_readme};
 use crate::stage::{MACHINES_LIMIT, SEED_LIMIT, tell};
 
@@ -19,41 +19,40 @@ pub fn init_with_a_worker() -> Result<String> {
 }
 
 pub fn found(site: &Site) -> Result<()> {
-    let ([_, up], init) = (commands_of_the_readme()?, init_with_a_worker()?);
-    tell("workloads", &site.run(&format!("{init} && time {up}"))?);
+    site.run(&init_with_a_worker()?)?;
+    come_up(site)
+}
+
+pub fn found_with(site: &Site, edit: &Edit) -> Result<()> {
+    site.run(&init_with_a_worker()?)?;
+    site.change(edit)?;
+    come_up(site)
+}
+
+fn come_up(site: &Site) -> Result<()> {
+    let [_, up] = commands_of_the_readme()?;
+    tell("workloads", &site.run(&format!("time {up}"))?);
     is_spread(site)?;
-    start_application(site)
+    start_application(site)?;
+    // `up` does not wait for the pods of the pod check, and a step would count their start as a restart.
+    site.observed().check()
 }
 
 pub fn start_application(site: &Site) -> Result<()> {
-    site.run(&format!(
-        "kubectl apply -f - <<'END'\n{}\nEND",
-        application::objects()
-    ))?;
-    application_works(site)?;
-    // A call that began before the Service had its pods hangs until its timeout, and would count against what comes next.
-    block_until("both clients to get through", MACHINES_LIMIT, || {
-        let (since, mut working) = (Since::now(), 0);
-        std::thread::sleep(Duration::from_secs(3));
-        for server in &site.servers.servers {
-            let calls = since.calls([server])?;
-            working += usize::from(calls.count > calls.failed.len());
-        }
-        ensure!(working == 2, "{working} of 2");
-        Ok(())
-    })
+    site.observed().start_application()
 }
 
-/// Waits until its Deployments are ready, and all calls succeed for some seconds. Its StatefulSet must never have had two writers.
 pub fn application_works(site: &Site) -> Result<()> {
-    block_until("the application", MACHINES_LIMIT, || {
-        let ready = site.run("kubectl get deployments web client --request-timeout=5s -o jsonpath={.items[*].status.readyReplicas}")?;
-        ensure!(ready == "2 2", "ready: {ready}");
-        let since = Since::now();
-        std::thread::sleep(Duration::from_secs(5));
-        since.calls(&site.servers.servers)?.check_none_failed()
-    })?;
-    Journal::read(site.state).check_one_writer()
+    site.observed().awaits_application()
+}
+
+/// Runs a step on a cluster that is its own seed, and then the shared check.
+pub fn checked(site: &Site, step: impl FnOnce(&Site) -> Result<()>) -> Result<()> {
+    site.with_one_holder(|| {
+        step(site)?;
+        awaits_status(site)?;
+        site.observed().check()
+    })
 }
 
 /// Checks that every call of the application succeeds meanwhile.
@@ -73,39 +72,17 @@ fn is_spread(site: &Site) -> Result<()> {
 }
 
 pub fn is_healthy(site: &Site) -> Result<()> {
-    block_until("a healthy cluster", MACHINES_LIMIT, || {
-        let status = site.json("seedbed status prod -o json")?;
-        ensure!(status["health"] == "Healthy", "{}", status["findings"]);
-        let cordoned =
-            site.run("kubectl get nodes -o name --field-selector spec.unschedulable=true")?;
-        ensure!(cordoned.is_empty(), "cordoned: {cordoned}");
-        is_spread(site)
-    })?;
-    application_works(site)
+    awaits_status(site)?;
+    site.observed().awaits_health()
 }
 
-/// Checks that the pod check runs, and has not blamed a Node within the lifetime of events.
-pub fn no_pod_was_blamed(site: &Site) -> Result<()> {
-    site.awaits(
-        r#"{.status.conditions[?(@.type=="PodsWorking")].status}"#,
-        "True",
-    )?;
-    let reasons = [
-        "PodsCannotStart",
-        "PodsCutOff",
-        "ServicesUnreachable",
-        "NamesUnresolved",
-        "ServicesStale",
-        "NamesStale",
-    ];
-    let events = site.run("kubectl -n clusters get events")?;
-    let blamed = Vec::from_iter(
-        events
-            .lines()
-            .filter(|event| reasons.iter().any(|reason| event.contains(reason))),
-    );
-    ensure!(blamed.is_empty(), "{blamed:#?}");
-    Ok(())
+/// `seedbed status` also looks at the operator, and from the laptop.
+fn awaits_status(site: &Site) -> Result<()> {
+    block_until("a healthy status", MACHINES_LIMIT, || {
+        let status = site.json("seedbed status prod -o json")?;
+        ensure!(status["health"] == "Healthy", "{}", status["findings"]);
+        is_spread(site)
+    })
 }
 
 /// The IDs of etcd's members.

@@ -1,5 +1,5 @@
 # Turns each line that a run of tests prints into: result, test, seconds, and the text to show. The result is "-" if the line
-# has none. libtest and nextest report in the same JSON, and tests/support/steps.rs names steps in plain text.
+# has none. libtest and nextest report in the same JSON, and tests/e2e/journey.rs names steps in plain text.
 
 def of_test:
   (.name | sub("^.*\\$"; "")) as $test

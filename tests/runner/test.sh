@@ -11,12 +11,13 @@ cd "$folder"
 unset RESUME STEPS SEEDBED_SOAK FOCUS SCENARIO WALKS SEEDBED_{PROGRAM,LIVE,LIVE_SEED,MODEL_SEED,MODEL_WALKS}
 export CARGO_TARGET_DIR=$folder/target SEEDBED_CACHE=$folder/cache PROPTEST_RNG_SEED=1 CARGO_TERM_COLOR=never
 
-mkdir -p src tests/{e2e,testbed} cache/tools cache/bin/{etcd-3.6,etcd,containerd,coredns}
+mkdir -p build src tests/{e2e,testbed} cache/tools cache/bin/{etcd-3.6,etcd,containerd,coredns}
 touch cache/bin/{etcd-3.6,etcd,containerd,coredns}/already-built
 ln -s "${nextest%/bin/*}" cache/tools/
 cp -r "$project"/{.config,rust-toolchain.toml} .
 cp -r "$project"/tests/{run.sh,runner} tests/
 ln -s /bin/true tests/testbed/prerequisites.sh
+printf '#!/bin/sh\ninstall -D /bin/true target/release/seedbed\n' | install /dev/stdin build/optimized.sh
 printf '[package]\nname = "tiny"\nedition = "2024"\n[workspace]\n' >Cargo.toml
 
 cat >act.rs <<'END'
@@ -39,7 +40,7 @@ target() { # file, MODULE::TEST...
 }
 target src/lib.rs unit::test
 target tests/offline.rs docs::test
-target tests/sim.rs days::test
+target tests/sim.rs proxy::test
 target tests/seed.rs lease::test
 target tests/formats.rs chart::test
 echo '#[test] #[ignore] fn capture() { panic!() }' >>tests/formats.rs
@@ -53,6 +54,7 @@ cat >>act.rs <<'END'
 fn run_steps() {
     use std::io::Write;
     let say = |line: String| std::io::stderr().write_all(format!("testbed: step {line}\n").as_bytes()).unwrap();
+    assert!(std::env::var("SEEDBED_PROGRAM").unwrap().ends_with("/release/seedbed"));
     let mut is_well = true;
     for name in std::env::var("STEPS").unwrap().split(' ') {
         say(format!("{name} begins"));
@@ -63,9 +65,9 @@ fn run_steps() {
     assert!(is_well);
 }
 END
-echo 'const FAULTS = steps![etcd::first, etcd::second];' >tests/e2e/incidents.rs
-printf 'const STEPS = steps![\n    // Not day::this.\n    day::one,\n];\nconst MORE = steps![day::two];\nuse no::step;\n' >tests/e2e/life.rs
-printf 'mod %s { #[test] fn journey() { crate::run_steps() } }\n' incidents life >>tests/e2e.rs
+echo 'const FAULTS = steps![etcd::first, etcd::second];' >tests/e2e/repair.rs
+printf 'const STEPS = steps![\n    // Not day::this.\n    day::one,\n];\nconst MORE = steps![day::two];\nuse no::step;\n' >tests/e2e/operate.rs
+printf 'mod %s { #[test] fn journey() { crate::run_steps() } }\n' repair operate >>tests/e2e.rs
 cargo generate-lockfile --quiet --offline
 
 fail() {
@@ -81,20 +83,20 @@ expect() { # exit status and last line, tests that run, suite...
     [ "$status: $(tail -n 1 said)" = "$1" ] || fail "expected $1, and the status is $status"
     [ "$(sort ran | xargs)" = "$2" ] || fail "expected $2 to run, not $(sort ran | xargs)"
 }
-suites=(default incidents life machines)
-all="chart days docs firewall first flannel lease main_job one second two unit"
+suites=(default repair operate machines)
+all="chart docs firewall first flannel lease main_job one proxy second two unit"
 
 # It goes on after failures and crashes, and names them.
-FAIL="unit days first one main_job" CRASH="lease flannel" expect "1: 5 passed, 7 failed" "$all" "${suites[@]}"
+FAIL="unit proxy first one main_job" CRASH="lease flannel" expect "1: 5 passed, 7 failed" "$all" "${suites[@]}"
 says "unit was told to fail"
 says "main_job was told to fail"
 says "^FAILED: machines machines flannel::test"
 says "^FAILED, did not end: default seed lease::test"
 says "^ignored: default formats capture"
-says "^incidents +1 +1 +0 +0 +1m01s"
+says "^repair +1 +1 +0 +0 +1m01s"
 
 # Passes stand, but not for the full length.
-RESUME=1 expect "0: 12 passed, 0 failed" "days first flannel lease main_job one unit" "${suites[@]}"
+RESUME=1 expect "0: 12 passed, 0 failed" "first flannel lease main_job one proxy unit" "${suites[@]}"
 RESUME=1 expect "0: 2 passed, 0 failed" "" machines
 RESUME=1 SEEDBED_SOAK=1 expect "0: 2 passed, 0 failed" "firewall flannel" machines
 
@@ -114,12 +116,12 @@ RESUME=1 expect "0: 2 passed, 0 failed" flannel machines
 
 # Mistakes fail the run.
 expect "1: 0 passed, 1 failed" "" no_such_suite
-STEPS="one tow" expect "1: 0 passed, 1 failed" "" life
+STEPS="one tow" expect "1: 0 passed, 1 failed" "" operate
 says "has no step tow; choose from: one two"
 expect "1: 0 passed, 1 failed" "" soak-clocks
 SEEDBED_SOAK=1 expect "0: 1 passed, 0 failed" renewal soak-clocks
 echo '#[test] fn forgotten() {}' >>tests/e2e.rs
-expect "1: 2 passed, 1 failed" "one two" life
+expect "1: 2 passed, 1 failed" "one two" operate
 says "^NOT RUN: no-suite e2e forgotten"
 echo mistake >>tests/e2e.rs
-expect "1: 0 passed, 1 failed" "" life
+expect "1: 0 passed, 1 failed" "" operate

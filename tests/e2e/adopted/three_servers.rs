@@ -10,7 +10,7 @@ use testbed::clients::{Changes, Load, SOME};
 use super::{ADMIN, ADOPT, LOOK, PLANS};
 use crate::manifest::{Base, Edit, append};
 use crate::site::Site;
-use crate::stage::{tell, version};
+use crate::stage::tell;
 
 /// The manifest has what people have changed. Neither printing it nor a refused adoption changes a machine.
 pub fn refusals(site: &Site) -> Result<()> {
@@ -93,7 +93,7 @@ pub fn no_restart(site: &Site) -> Result<()> {
     load.end()?.check_nothing_failed(Changes::rollouts(0))?;
     // What was added by hand everywhere is now in kubeadm's configuration.
     let planned =
-        site.servers.servers[0].shell_output(&format!("kubeadm upgrade diff {}", version()?))?;
+        site.servers.servers[0].shell_output("kubeadm upgrade diff $(kubeadm version -o short)")?;
     ensure!(planned.contains("+    - --v=1"), "{planned}");
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! This needs the programs of two releases, so it is a step of the journey `aged`.
+//! An adopted cluster takes the next minor release, and goes back to kubeadm with it.
 
 use anyhow::{Result, ensure};
 use serde_json::json;
@@ -25,7 +25,9 @@ pub fn upgrade_after_adoption(site: &Site) -> Result<()> {
     site.awaits_kubelets(&version)?;
     let manifest = "/etc/kubernetes/manifests/kube-controller-manager.yaml";
     let edit = format!("grep -e {version} {manifest} && grep gc-threshold=100 {manifest}");
-    site.servers.servers[2].shell_output(&edit).map(drop)
+    site.servers.servers[2].shell_output(&edit)?;
+    site.awaits_rollouts(&[CONTROL_PLANE, POOL])?;
+    site.run(&format!("{ADOPT} --undo")).map(drop)
 }
 
 fn upgrade(version: &str) -> Edit {

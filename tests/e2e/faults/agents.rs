@@ -15,14 +15,6 @@ use crate::faults::trial::{LIMIT, Trial};
 use crate::journal::{is_at_work, last_change};
 use crate::reprovision::wait_idle;
 
-/// F1. The agent is killed while the scheduler restarts with another argument. The next agent ends the change.
-pub fn agent_is_killed(trial: &mut Trial<'_>) -> Result<()> {
-    trial.change()?;
-    let machine = trial.begun()?;
-    kill(&machine)?;
-    trial.wait_changed(&machine)
-}
-
 /// F2. The agent is killed between the rename of a manifest and its note of that. The next agent does not write it again, and
 /// the scheduler restarts once. An agent notes a manifest once its pod has answered, which takes many seconds.
 pub fn killed_before_its_note(trial: &mut Trial<'_>) -> Result<()> {

@@ -5,17 +5,38 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use testbed::firewall;
+use testbed::machine::Machine;
 
+use crate::faults::agents;
 use crate::faults::trial::Trial;
 
-/// F11. A machine loses its power while its scheduler restarts, and boots again. Its agent goes on, and its etcd member is the
-/// same as before.
-pub fn power_is_cut(trial: &mut Trial<'_>) -> Result<()> {
+/// Each of the three machines is interrupted in another way while its scheduler restarts, and ends its change.
+pub fn interruptions(trial: &mut Trial<'_>) -> Result<()> {
     trial.change()?;
-    let machine = trial.begun()?;
+    for interrupt in [kill_the_agent, restart_containerd, cut_the_power] {
+        let machine = trial.begun()?;
+        interrupt(&machine)?;
+        trial.wait_changed(&machine)?;
+    }
+    Ok(())
+}
+
+/// F1. The next agent goes on.
+fn kill_the_agent(machine: &Machine) -> Result<()> {
+    agents::kill(machine)
+}
+
+/// F56.
+fn restart_containerd(machine: &Machine) -> Result<()> {
+    machine
+        .exec(&["systemctl", "restart", "containerd"])
+        .map(drop)
+}
+
+/// F11. Its etcd member is the same afterwards.
+fn cut_the_power(machine: &Machine) -> Result<()> {
     machine.power_off()?;
-    machine.boot()?;
-    trial.wait_changed(&machine)
+    machine.boot()
 }
 
 /// F12. Nobody reaches the API server of the last machine. That machine is the first one, and no other one begins before it
@@ -52,13 +73,5 @@ pub fn member_is_cut_off(trial: &mut Trial<'_>) -> Result<()> {
     let changed = trial.changed()?;
     ensure!(changed == [machine.name()], "{changed:?}");
     firewall::heal(machine.namespace())?;
-    trial.wait_changed(&machine)
-}
-
-/// F56. containerd restarts while a scheduler does. The machine ends its change.
-pub fn containerd_restarts(trial: &mut Trial<'_>) -> Result<()> {
-    trial.change()?;
-    let machine = trial.begun()?;
-    machine.exec(&["systemctl", "restart", "containerd"])?;
     trial.wait_changed(&machine)
 }

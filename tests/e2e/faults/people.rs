@@ -28,29 +28,34 @@ fn take_back() -> String {
     format!("mv /root/manifest {MANIFEST}")
 }
 
-/// F23. Somebody has edited the manifest of a scheduler. No machine begins, and the message names the file.
-pub fn manifest_is_edited(trial: &mut Trial<'_>) -> Result<()> {
-    by_hand(trial, &edit_manifest(), MANIFEST, &take_back())
+/// No machine begins while one has a manifest that is not Seedbed's, and the rollout goes on once that is undone.
+pub fn manifests_are_touched(trial: &mut Trial<'_>) -> Result<()> {
+    manifest_is_half_written(trial)?;
+    backup_is_left(trial)?;
+    manifest_is_edited(trial)
 }
 
-/// F24. A backup copy of a manifest lies beside it. No machine begins before it is gone, and the message names the file.
-pub fn backup_is_left(trial: &mut Trial<'_>) -> Result<()> {
-    let backup = format!("{MANIFEST}.bak");
-    let copy = format!("cp -a {MANIFEST} {backup}");
-    by_hand(trial, &copy, &backup, &format!("rm {backup}"))
-}
-
-/// Changes this file on a machine with one script, and reverts that with another one. No machine may be changed in between.
-fn by_hand(trial: &mut Trial<'_>, edit: &str, file: &str, back: &str) -> Result<()> {
+/// F23. Somebody has edited the manifest of a scheduler. The message names the file.
+fn manifest_is_edited(trial: &mut Trial<'_>) -> Result<()> {
     let machine = Arc::clone(&trial.machines[1]);
-    machine.shell_output(edit)?;
-    wait_drift(&trial.cluster, &json!([file]))?;
+    machine.shell_output(&edit_manifest())?;
+    wait_drift(&trial.cluster, &json!([MANIFEST]))?;
     trial.change()?;
-    trial.wait_for("Held", &[machine.name(), file])?;
+    trial.wait_for("Held", &[machine.name(), MANIFEST])?;
     let changed = trial.changed()?;
     ensure!(changed.is_empty(), "{changed:?}");
-    machine.shell_output(back)?;
-    Ok(())
+    machine.shell_output(&take_back()).map(drop)
+}
+
+/// F24. A backup copy of a manifest lies beside it. The message names the file.
+fn backup_is_left(trial: &mut Trial<'_>) -> Result<()> {
+    let machine = Arc::clone(&trial.machines[1]);
+    let backup = format!("{MANIFEST}.bak");
+    machine.shell_output(&format!("cp -a {MANIFEST} {backup}"))?;
+    wait_drift(&trial.cluster, &json!([backup]))?;
+    trial.check_held(&[machine.name(), &backup])?;
+    machine.shell_output(&format!("rm {backup}"))?;
+    wait_drift(&trial.cluster, &Value::Null)
 }
 
 /// Waits until the status lists these edited files for the second machine.
@@ -65,7 +70,7 @@ fn wait_drift(cluster: &Cluster<'_>, files: &Value) -> Result<()> {
 
 /// F25. Another tool stops halfway through writing the manifest of a scheduler. No machine begins, the file stays, and the
 /// message names it.
-pub fn manifest_is_half_written(trial: &mut Trial<'_>) -> Result<()> {
+fn manifest_is_half_written(trial: &mut Trial<'_>) -> Result<()> {
     let machine = Arc::clone(&trial.machines[1]);
     let path = machine.file(MANIFEST);
     let whole = fs::read(&path)?;

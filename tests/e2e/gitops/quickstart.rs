@@ -8,9 +8,11 @@ use serde_json::{Value, json};
 use testbed::checkout;
 
 use super::commits::backup_after;
-use super::repository::Repository;
+use super::repository::awaits;
 use crate::edits;
+use crate::leaving::cluster::Cluster;
 use crate::manifest::Manifest;
+use crate::separate_seed::empty_the_seed;
 use crate::site::{CONTROL_PLANE, Site};
 use crate::stage::tell;
 
@@ -46,9 +48,9 @@ fn run_block(site: &Site, page: &str, words: &str) -> Result<()> {
     Ok(())
 }
 
-/// Runs each block of the page but the indented one, which needs Docker.
-pub fn as_written(repository: &Repository<'_>) -> Result<()> {
-    let site = repository.site;
+/// Runs each block of the page but the indented one, from which the registry has its images.
+pub fn as_written(cluster: &Cluster<'_>) -> Result<()> {
+    let site = cluster.site;
     empty_the_seed(site)?;
     // One of the servers runs systemd-resolved, whose address in /etc/resolv.conf is of no use to pods.
     testbed::servers::Servers::install_packages(site.server(2), "systemd-resolved")?;
@@ -98,16 +100,32 @@ pub fn as_written(repository: &Repository<'_>) -> Result<()> {
     site.refuses(
         "kubectl -n seedbed-system get secret clusters-ssh --as system:serviceaccount:seedbed-system:seedbed",
         &["forbidden"],
-    )
+    )?;
+    prepare_for_more_servers(site)?;
+    cluster.observed().start_application()
+}
+
+/// Later steps edit `cluster.yaml`, and list the other servers.
+fn prepare_for_more_servers(site: &Site) -> Result<()> {
+    site.run("cp prod.yaml cluster.yaml")?;
+    site.change(&edits::short_loss_timeout())?;
+    let block = blocks("delivery")?
+        .into_iter()
+        .find(|block| block.text.contains("$ ssh-keyscan 10.0.0.14"));
+    let commands = block.context("the manual adds no host key")?.text;
+    let commands = commands
+        .replace("$ ", "")
+        .replace("10.0.0.14", "10.0.0.{14,15,16}");
+    site.run(&format!(
+        "set -e; for server in 10.0.0.{{14,15,16}}; do ssh-copy-id -i clusters-key ubuntu@$server; done\n{commands}"
+    ))
+    .map(drop)
 }
 
 /// Only the manifest and the SSH key outlast the seed. They bring the cluster back, and kubectl then restores a default backup.
-pub fn lost_seed(repository: &Repository<'_>) -> Result<()> {
-    let site = repository.site;
-    if !site.servers.laptop.file("/root/prod.yaml").exists() {
-        as_written(repository)?;
-    }
-    let backup = back_up_a_marker(repository)?;
+pub fn lost_seed(cluster: &Cluster<'_>) -> Result<()> {
+    let site = cluster.site;
+    let backup = back_up_a_marker(cluster)?;
     let fingerprint =
         "kubectl -n clusters get secrets prod-{ca,etcd,agent,sa} -o jsonpath={..data} | sha256sum";
     let keys = site.run(fingerprint)?;
@@ -125,66 +143,53 @@ pub fn lost_seed(repository: &Repository<'_>) -> Result<()> {
     run_block(site, "quickstart", "helm install")?;
     run_block(site, "moving", "--identity clusters-key")?;
     let is_healthy = |found: &Value| (found["status"]["health"] == "Healthy").then_some(());
-    repository.awaits(CONTROL_PLANE, "a healthy cluster", is_healthy)?;
+    awaits(site, CONTROL_PLANE, "a healthy cluster", is_healthy)?;
     ensure!(site.run(fingerprint)? == keys, "the keys have changed");
 
     site.run(&format!("{KUBECTL} delete configmap marker"))?;
-    restore(repository, &backup)?;
+    restore(cluster, &backup)?;
     site.run(&format!("{KUBECTL} get configmap marker"))?;
-    repository.awaits(CONTROL_PLANE, "a healthy cluster", is_healthy)
+    awaits(site, CONTROL_PLANE, "a healthy cluster", is_healthy)
 }
 
 /// Returns the name of a backup that has ConfigMap `marker`.
-fn back_up_a_marker(repository: &Repository<'_>) -> Result<Value> {
-    let site = repository.site;
+fn back_up_a_marker(cluster: &Cluster<'_>) -> Result<Value> {
+    let site = cluster.site;
     let newest = |found: &Value| {
         found["status"]["backup"]["available"][0]
             .get("name")
             .cloned()
     };
-    let first = repository.awaits(CONTROL_PLANE, "a backup without a line in the spec", newest)?;
+    let first = awaits(
+        site,
+        CONTROL_PLANE,
+        "a backup without a line in the spec",
+        newest,
+    )?;
     let now = site.run(&format!(
         "{KUBECTL} create configmap marker >/dev/null && sleep 1 && date -u +%FT%TZ"
     ))?;
     site.patch(CONTROL_PLANE, &backup_after(&now))?;
-    repository.awaits(CONTROL_PLANE, "a second backup", |found| {
+    awaits(site, CONTROL_PLANE, "a second backup", |found| {
         newest(found).filter(|name| *name != first)
     })
 }
 
-fn restore(repository: &Repository<'_>, backup: &Value) -> Result<()> {
-    let site = repository.site;
+fn restore(cluster: &Cluster<'_>, backup: &Value) -> Result<()> {
+    let site = cluster.site;
     let name = "etcdrestores.seedbed.dev/undo";
     let restore = edits::restore("undo", "prod", &json!({"backup": {"name": backup}}));
     Manifest::default()
         .edited(&restore)?
         .write(&site.home("restore.yaml"))?;
     site.run("kubectl apply -f restore.yaml")?;
-    let hash = repository.awaits(name, "the plan", |found| {
+    let hash = awaits(site, name, "the plan", |found| {
         found["status"]["plan"].get("hash").cloned()
     })?;
     site.run(&format!(
         "kubectl -n clusters annotate {name} seedbed.dev/approve={hash}"
     ))?;
-    repository.awaits(name, "the restore", |found| {
+    awaits(site, name, "the restore", |found| {
         (found["status"]["phase"] == "Completed").then_some(())
     })
-}
-
-/// Removes what `up` has installed, and gives its images the names that they would have in the registry.
-fn empty_the_seed(site: &Site) -> Result<()> {
-    site.run(
-        "set -e; kubectl -n seedbed-system delete deployment seedbed
-         kubectl -n clusters annotate controlplanes.seedbed.dev seed seedbed.dev/protected-
-         kubectl annotate namespace clusters seedbed.dev/protected=false
-         kubectl delete validatingadmissionpolicybindings,validatingadmissionpolicies -l app.kubernetes.io/name=seedbed
-         kubectl delete crds -l app.kubernetes.io/managed-by=Helm; kubectl delete namespace clusters seedbed-system",
-    )?;
-    let (repository, tag) = IMAGE.split_once(':').context("no tag")?;
-    let tags = format!(
-        "for end in '' -delivery; do
-             ctr -n k8s.io images tag $(ctr -n k8s.io images list -q | grep ^seedbed.invalid/seedbed$end:) {repository}$end:{tag} || exit
-         done"
-    );
-    site.server(4).shell_output(&tags).map(drop)
 }

@@ -5,14 +5,16 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
-use testbed::application::Journal;
 use testbed::checkout;
 use testbed::flux::{self, Flux};
 use testbed::stage::condition_of;
 use testbed::wait::block_until;
 
+use super::images::REGISTRY;
 use crate::edits;
 use crate::manifest::{Edit, Manifest};
+use crate::outcome::Observed;
+use crate::separate_seed::create_ssh_secret;
 use crate::site::{KUBECONFIG, Site};
 use crate::stage::{MACHINES_LIMIT, tell};
 
@@ -26,72 +28,91 @@ pub const KUBECTL: &str = "kubectl --kubeconfig staging.kubeconfig --request-tim
 
 pub struct Repository<'a> {
     pub site: &'a Site<'a>,
-    flux: Option<Flux>,
+    pub flux: Flux,
 }
 
 impl<'a> Repository<'a> {
-    pub fn without_flux(site: &'a Site<'a>) -> Self {
-        Self { site, flux: None }
-    }
-
-    /// Adds the delivery to the seed, and commits the example with the addresses of these servers.
-    pub fn found(site: &'a Site<'a>) -> Result<Self> {
-        super::add_the_delivery(site)?;
+    /// Starts Flux, with the example as its source. The example has the addresses of these servers, and nothing applies it yet.
+    pub fn start(site: &'a Site<'a>) -> Result<Self> {
         let laptop = &site.servers.laptop;
-        let example = checkout().join("examples/gitops");
         let flux = Flux::start(
             site.state,
             &laptop.file(KUBECONFIG),
             Some(laptop.namespace()),
-            &example,
+            &checkout().join("examples/gitops"),
         )?;
         let base = flux.file("base/control-plane.yaml");
-        fs::copy(&base, laptop.file("/root/base.yaml"))?;
+        fs::copy(&base, site.home("base.yaml"))?;
         site.run("fit-to-testbed base.yaml")?;
-        fs::copy(laptop.file("/root/base.yaml"), &base)?;
+        fs::copy(site.home("base.yaml"), &base)?;
         for file in [SERVERS, WORKERS].map(|file| flux.file(file)) {
             let text = fs::read_to_string(&file)?.replace("10.10.0.21", "10.0.0.15");
             fs::write(&file, text.replace("10.10.0.", "10.0.0."))?;
         }
-        let mut sync: Vec<Value> =
-            serde_saphyr::from_multiple(&fs::read_to_string(flux.file("flux/sync.yaml"))?)?;
-        json_patch::merge(
-            &mut sync[0],
-            &json!({"spec": {"url": flux::URL, "interval": "2s"}}),
-        );
-        // Flux's controller for Helm is not built, and `up` has installed the operator.
-        json_patch::merge(
-            &mut sync[2],
-            &json!({"spec": {"dependsOn": null, "timeout": "30s", "retryInterval": "2s"}}),
-        );
+        // Flux runs beside the seed, where the registry has no name.
+        let file = flux.file("flux/operator/seedbed.yaml");
+        let mut operator = Manifest::read(&file)?;
+        let source = &mut operator.object("OCIRepository")?["spec"];
+        let url = source["url"].as_str().context("no URL")?;
+        source["url"] = json!(url.replace("registry.example.net", &REGISTRY.to_string()));
+        source["certSecretRef"] = json!({"name": "registry-ca"});
+        operator.write(&file)?;
 
-        let repository = Self {
-            site,
-            flux: Some(flux),
-        };
+        let repository = Self { site, flux };
         repository.edit(SERVERS, &edits::short_loss_timeout())?;
-        let began = Instant::now();
         site.run("kubectl create namespace flux-system")?;
-        [&sync[0], &sync[2]]
-            .into_iter()
-            .try_for_each(|object| repository.apply(object))?;
-        repository.is_healthy()?;
+        repository.sync("clusters", &json!({"url": flux::URL, "interval": "2s"}))?;
+        Ok(repository)
+    }
+
+    /// Follows the example's README in an empty seed, for the cluster `staging`.
+    pub fn follow_the_readme(&self) -> Result<()> {
+        let site = self.site;
+        let readme = fs::read_to_string(self.flux.file("README.md"))?;
+        let mut quoted = readme.split('`');
+        let push = quoted.find(|text| text.starts_with("helm package"));
+        site.run(push.context("the README pushes no chart")?)?;
+        site.run(
+            "kubectl create namespace seedbed-system &&
+             kubectl -n seedbed-system create secret generic registry-ca --from-file=ca.crt=/usr/local/share/ca-certificates/testbed.crt",
+        )?;
+        create_ssh_secret(site)?;
+
+        let began = Instant::now();
+        self.sync("seedbed", &json!({}))?;
+        self.sync("staging", &json!({"timeout": "30s", "retryInterval": "2s"}))?;
+        site.run(
+            "kubectl -n flux-system wait kustomization/seedbed --for=condition=Ready --timeout=5m",
+        )?;
+        site.run(
+            "kubectl -n seedbed-system wait helmrelease/seedbed --for=condition=Ready --timeout=0",
+        )?;
+        self.is_healthy()?;
         tell(
             "gitops",
             &format!(
-                "one commit has made three servers and a worker in {:.0?}",
+                "one commit has made the operator, three servers and a worker in {:.0?}",
                 began.elapsed()
             ),
         );
         site.run("kubectl -n clusters get secret staging-cluster-kubeconfig -o jsonpath={.data.value} | base64 -d >staging.kubeconfig")?;
-        let application = testbed::application::objects();
-        site.run(&format!("{KUBECTL} apply -f - <<'END'\n{application}\nEND"))?;
-        site.run("kubectl --kubeconfig staging.kubeconfig rollout status deployment/web deployment/client --timeout=5m")?;
-        Ok(repository)
+        self.observed().start_application()
     }
 
-    pub fn flux(&self) -> Result<&Flux> {
-        self.flux.as_ref().context("this leg has no Flux")
+    /// Applies one object of `flux/sync.yaml`, with a patch for its spec.
+    fn sync(&self, name: &str, patch: &Value) -> Result<()> {
+        let mut objects = Manifest::read(&self.flux.file("flux/sync.yaml"))?.objects;
+        let object = objects
+            .iter_mut()
+            .find(|object| object["metadata"]["name"] == name);
+        let object = object.with_context(|| format!("the example has no {name}"))?;
+        json_patch::merge(&mut object["spec"], patch);
+        self.apply(object)
+    }
+
+    pub fn observed(&self) -> Observed<'a> {
+        let seed = self.site.seedbed("staging-cluster");
+        self.site.observed_with("/root/staging.kubeconfig", seed)
     }
 
     pub fn apply(&self, object: &Value) -> Result<()> {
@@ -102,7 +123,7 @@ impl<'a> Repository<'a> {
 
     /// Edits a file, and commits that.
     pub fn edit(&self, file: &str, edit: &Edit) -> Result<()> {
-        let flux = self.flux()?;
+        let flux = &self.flux;
         let file = flux.file(file);
         Manifest::read(&file)?.edited(edit)?.write(&file)?;
         flux.commit().map(drop)
@@ -110,7 +131,7 @@ impl<'a> Repository<'a> {
 
     /// Commits the objects that an edit adds, as the overlay's only ones beside the base.
     pub fn add(&self, file: &str, edit: &Edit) -> Result<()> {
-        let flux = self.flux()?;
+        let flux = &self.flux;
         let overlay = flux.file("clusters/staging");
         Manifest::default()
             .edited(edit)?
@@ -129,15 +150,7 @@ impl<'a> Repository<'a> {
         what: &str,
         check: impl Fn(&Value) -> Option<T>,
     ) -> Result<T> {
-        let found = block_until(what, MACHINES_LIMIT, || {
-            let found = self.site.get(object)?;
-            let is_current =
-                found["status"]["observedGeneration"] == found["metadata"]["generation"];
-            check(&found)
-                .filter(|_| is_current)
-                .with_context(|| format!("{:#}", found["status"]["findings"]))
-        });
-        found.with_context(|| self.log_of_the_delivery())
+        awaits(self.site, object, what, check)
     }
 
     /// Waits for a finding with this reason and this text. Returns it.
@@ -170,12 +183,27 @@ impl<'a> Repository<'a> {
             restarts.split(' ').all(|count| count == "0"),
             "the delivery has crashed"
         );
-        Journal::read(self.site.state).check_one_writer()
+        Ok(())
     }
+}
 
-    fn log_of_the_delivery(&self) -> String {
+/// Waits until `check` accepts an object of a seed with the delivery.
+pub fn awaits<T>(
+    site: &Site,
+    object: &str,
+    what: &str,
+    check: impl Fn(&Value) -> Option<T>,
+) -> Result<T> {
+    let found = block_until(what, MACHINES_LIMIT, || {
+        let found = site.get(object)?;
+        let is_current = found["status"]["observedGeneration"] == found["metadata"]["generation"];
+        check(&found)
+            .filter(|_| is_current)
+            .with_context(|| format!("{:#}", found["status"]["findings"]))
+    });
+    found.with_context(|| {
         let look = "kubectl -n seedbed-system get pods; kubectl -n seedbed-system logs deployment/seedbed-delivery-clusters --tail=60
-                    kubectl -n flux-system get kustomizations";
-        self.site.attempt(look).unwrap_or_default().1
-    }
+                    kubectl get kustomizations,helmreleases,ocirepositories -A";
+        site.attempt(look).unwrap_or_default().1
+    })
 }

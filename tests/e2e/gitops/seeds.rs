@@ -8,10 +8,21 @@ use testbed::stage::condition_of;
 
 use super::repository::{CONTROL_PLANE, Repository};
 use crate::manifest::{Base, Edit, Manifest};
+use crate::separate_seed::empty_the_seed;
+
+/// Flux first manages the seed's own manifest. Then the seed is emptied, and the example's HelmRelease brings the operator.
+pub fn seed_from_git(repository: &Repository<'_>) -> Result<()> {
+    let site = repository.site;
+    flux_takes_over(repository)?;
+    site.run("kubectl -n flux-system delete kustomization seed")?;
+    empty_the_seed(site)?;
+    repository.follow_the_readme()
+}
 
 /// A line that is deleted in Git leaves the spec, although `up` of an earlier release has written it.
-pub fn flux_takes_over(repository: &Repository<'_>) -> Result<()> {
-    let (site, flux) = (repository.site, repository.flux()?);
+fn flux_takes_over(repository: &Repository<'_>) -> Result<()> {
+    let site = repository.site;
+    let flux = &repository.flux;
     let seed = "controlplanes.seedbed.dev/seed";
     let file = site.home("seed.yaml");
     Manifest::read(&file)?.edited(&two_fields())?.write(&file)?;

@@ -1,4 +1,4 @@
-//! What Flux makes of approvals, failed rollouts and pruning, with machines that boot from user data. The journey `gitops` runs
+//! What Flux makes of approvals, failed rollouts and pruning, with machines that boot from user data. The suite `gitops` runs
 //! the clusters of `examples/gitops`, and this only its Kustomization and its protection.
 
 use std::fs;

@@ -1,20 +1,20 @@
 //! `examples/ha.yaml` in a seed with the delivery, and the application on it.
 
 use std::fs;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
-use testbed::application::{self, Journal, Since};
+use testbed::application::Journal;
 use testbed::checkout;
 use testbed::machine::Machine;
 use testbed::stage::condition_of;
 use testbed::wait::block_until;
 
 use crate::edits;
-use crate::gitops::{add_the_delivery, make_seed};
 use crate::manifest::{Base, Edit, Manifest};
-use crate::site::{CONTROL_PLANE, POOL, Site};
+use crate::outcome::Observed;
+use crate::separate_seed::{add_the_delivery, make_seed};
+use crate::site::{POOL, Site};
 use crate::stage::{MACHINES_LIMIT, SEED_LIMIT};
 
 pub const WORKER: &str = "w-6";
@@ -46,10 +46,8 @@ impl<'a> Cluster<'a> {
         cluster.awaits_voters(&["cp-1", "cp-2", "cp-3"])?;
         site.awaits("{.status.health}", "Healthy")?;
         site.run("kubectl -n clusters get secret prod-kubeconfig -o jsonpath={.data.value} | base64 -d >prod.kubeconfig")?;
-        cluster.apply(&application::objects())?;
-        cluster.is_healthy()?;
-        // A call that began before the Service had its pods hangs until its timeout, and would count against what comes next.
-        std::thread::sleep(Duration::from_secs(15));
+        cluster.observed().start_application()?;
+        cluster.observed().check()?;
         Ok(cluster)
     }
 
@@ -196,22 +194,13 @@ impl<'a> Cluster<'a> {
         })
     }
 
-    /// Waits until nothing is out of service and the application works. It must never have had two writers.
+    pub fn observed(&self) -> Observed<'a> {
+        self.site
+            .observed_with("/root/prod.kubeconfig", self.site.seedbed("prod"))
+    }
+
     pub fn is_healthy(&self) -> Result<()> {
-        self.awaits_health(CONTROL_PLANE)?;
-        block_until("the application", MACHINES_LIMIT, || {
-            let ready = self.kubectl("get deployment/web deployment/client statefulset/writer -o jsonpath={.items[*].status.readyReplicas}")?;
-            ensure!(ready == "2 2 1", "ready: {ready}");
-            let out = self.kubectl("get nodes -o name --field-selector spec.unschedulable=true")?
-                + &self
-                    .kubectl("-n kube-system get lease seedbed-turn -o name --ignore-not-found")?;
-            ensure!(out.is_empty(), "{out}");
-            let since = Since::now();
-            std::thread::sleep(Duration::from_secs(5));
-            since.calls(&self.site.servers.servers)?.check_none_failed()
-        })?;
-        self.awaits_writer(|_| true)?;
-        Journal::read(self.site.state).check_one_writer()
+        self.observed().awaits_health()
     }
 }
 

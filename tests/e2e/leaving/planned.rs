@@ -1,16 +1,15 @@
-//! Removals and reboots that somebody has asked for.
+//! Removals that somebody has asked for.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use serde_json::json;
-use testbed::wait::{Hopeless, block_until};
+use testbed::wait::block_until;
 
 use super::cluster::{Cluster, WORKER, entry, with_worker};
-use crate::edits;
 use crate::manifest::{Base, Edit};
 use crate::site::{CONTROL_PLANE, POOL};
-use crate::stage::{MACHINES_LIMIT, SEED_LIMIT, tell};
+use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads::without_failed_calls;
 
 /// One edit replaces the server that runs the StatefulSet.
@@ -95,64 +94,6 @@ pub fn removed_worker(cluster: &Cluster<'_>) -> Result<()> {
     cluster.awaits_health(POOL)
 }
 
-/// Both objects want to reboot all their machines at once, while a volume is degraded.
-pub fn reboots(cluster: &Cluster<'_>) -> Result<()> {
-    let site = cluster.site;
-    cluster.add_worker()?;
-    let schema = json!({"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": true}});
-    cluster.apply(&json!({"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "metadata": {"name": "volumes.storage.example"},
-        "spec": {"group": "storage.example", "scope": "Namespaced", "names": {"kind": "Volume", "plural": "volumes"},
-            "versions": [{"name": "v1", "served": true, "storage": true, "schema": schema}]}}))?;
-    let set_volume = |robustness: &str| {
-        let volume = json!({"apiVersion": "storage.example/v1", "kind": "Volume", "metadata": {"name": "data"}, "status": {"robustness": robustness}});
-        block_until("the volume", SEED_LIMIT, || cluster.apply(&volume))
-    };
-    set_volume("degraded")?;
-    let boots = || {
-        let ids = cluster.kubectl("get nodes -o jsonpath={..bootID}")?;
-        anyhow::Ok(Vec::from_iter(ids.split(' ').map(str::to_owned)))
-    };
-    let before = boots()?;
-    let now = site.run("date -u +%FT%TZ")?;
-    site.edit(&waits_for_volumes().and(reboot("ControlPlane", &now)))?;
-    site.patch(POOL, &reboot("NodePool", &now))?;
-    for object in [CONTROL_PLANE, POOL] {
-        block_until("the wait for the volume", MACHINES_LIMIT, || {
-            let turn = site.get(object)?["status"]["turn"].take();
-            let message = turn["message"].as_str().context("no turn")?;
-            ensure!(message.contains("degraded in default/data"), "{turn}");
-            Ok(())
-        })?;
-    }
-    ensure!(boots()? == before);
-    without_failed_calls(site, || {
-        set_volume("healthy")?;
-        block_until("the reboots", 2 * MACHINES_LIMIT, || {
-            std::thread::sleep(Duration::from_millis(500));
-            // A machine of the testbed stays off after a reboot.
-            for server in site.servers.servers.iter().filter(|server| !server.is_on()) {
-                server.power_off().and_then(|()| server.boot())?;
-            }
-            let nodes = cluster.kubectl("get nodes --no-headers")?;
-            let out = nodes
-                .lines()
-                .filter(|node| !node.contains(" Ready "))
-                .count();
-            ensure!(
-                out < 2,
-                Hopeless(format!("two Nodes are out of service:\n{nodes}"))
-            );
-            ensure!(
-                out == 0 && boots()?.iter().all(|id| !before.contains(id)),
-                "{nodes}"
-            );
-            Ok(())
-        })
-    })?;
-    site.edit(&waits_for_nothing())?;
-    cluster.awaits_health(POOL)
-}
-
 fn no_workers() -> Edit {
     Edit::of(Base::Example).after(with_worker()).spec_of(
         "NodePool",
@@ -167,28 +108,4 @@ fn worker_again() -> Edit {
     )
 }
 
-fn reboot(kind: &'static str, after: &str) -> Edit {
-    Edit::of(Base::Example)
-        .after(with_worker())
-        .spec_of(kind, json!({"rollout": {"reboot": {"after": after}}}))
-}
-
-fn waits_for_volumes() -> Edit {
-    let volumes = json!({"apiVersion": "storage.example/v1", "resource": "volumes", "field": "status.robustness", "notIn": ["degraded"]});
-    Edit::of(Base::Example).spec(json!({"rollout": {"waitFor": [volumes]}}))
-}
-
-fn waits_for_nothing() -> Edit {
-    Edit::of(Base::Example)
-        .after(waits_for_volumes())
-        .spec(json!({"rollout": {"waitFor": null}}))
-}
-
-validate![
-    no_workers(),
-    worker_again(),
-    reboot("ControlPlane", edits::EXAMPLE_TIME),
-    reboot("NodePool", edits::EXAMPLE_TIME),
-    waits_for_volumes(),
-    waits_for_nothing(),
-];
+validate![no_workers(), worker_again()];

@@ -35,7 +35,7 @@ printf 'Host 10.0.0.*\n  ProxyJump ubuntu@%s\n' $mirror >root/.ssh/config
 new=(openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -days 3650)
 "${new[@]}" -subj /CN=testbed -keyout tmp/ca.key -out usr/local/share/ca-certificates/testbed.crt
 "${new[@]}" -subj /CN=mirror -keyout srv/mirror.pem -out srv/mirror.pem -CAkey tmp/ca.key \
-    -CA usr/local/share/ca-certificates/testbed.crt -addext "subjectAltName=IP:$mirror,DNS:registry.k8s.io,DNS:ghcr.io" -addext basicConstraints=CA:FALSE
+    -CA usr/local/share/ca-certificates/testbed.crt -addext "subjectAltName=IP:$mirror,IP:10.0.0.3,DNS:registry.k8s.io,DNS:ghcr.io,DNS:registry.example.net" -addext basicConstraints=CA:FALSE
 rm tmp/ca.key
 chroot . update-ca-certificates
 # It answers for the registries too, as they answer a client without a token.

@@ -1,23 +1,28 @@
 #!/usr/bin/env bash
-# Builds Flux's source-controller and kustomize-controller, and copies their CustomResourceDefinitions.
+# Builds Flux's controllers for sources, Kustomize and Helm, and copies their CustomResourceDefinitions.
 # Usage: tests/testbed/go/flux.sh FOLDER
 set -euo pipefail
 
-version=v1.9.6
 go=$(realpath "$(dirname "$0")/go.sh")
 mkdir -p "$1/crds"
 cd "$1"
-for controller in source-controller kustomize-controller; do
-    module=github.com/fluxcd/$controller
-    GOFLAGS="" go mod download "$module@$version"
-    cp -r --no-preserve=mode "$(go env GOMODCACHE)/$module@$version" source
+
+build() { # controller, version, flag of go mod edit...
+    local module=github.com/fluxcd/$1
+    GOFLAGS="" go mod download "$module@$2"
+    cp -r --no-preserve=mode "$(go env GOMODCACHE)/$module@$2" source
     cp source/config/crd/bases/*.yaml crds
     (
         cd source
-        # A module's archive lacks the modules in its folders. Not every proxy has the later patches of pkg/artifact.
-        go mod edit -dropreplace "$module/api" -require "$module/api@$version" \
-            -replace github.com/fluxcd/pkg/artifact=github.com/fluxcd/pkg/artifact@v0.18.0
-        "$go" build -mod=mod -ldflags '-s -w' -o "../$controller" .
+        # A module's archive lacks the modules in its folders.
+        go mod edit -dropreplace "$module/api" -require "$module/api@$2" "${@:3}"
+        "$go" build -mod=mod -ldflags '-s -w' -o "../$1" .
     )
     rm -r source
-done
+}
+
+# Not every proxy has the later patches of pkg/artifact.
+artifact=github.com/fluxcd/pkg/artifact
+build source-controller v1.9.6 -replace "$artifact=$artifact@v0.18.0"
+build kustomize-controller v1.9.6 -replace "$artifact=$artifact@v0.18.0"
+build helm-controller v1.5.0

@@ -86,6 +86,12 @@ impl Journal {
         Self(fs::read_to_string(shared_folder(state).join(JOURNAL)).unwrap_or_default())
     }
 
+    pub fn has_grown_within(state: &StateDir, time: Duration) -> bool {
+        let modified =
+            fs::metadata(shared_folder(state).join(JOURNAL)).and_then(|file| file.modified());
+        modified.is_ok_and(|modified| modified + time > SystemTime::now())
+    }
+
     /// The lines that are complete.
     fn writes(&self) -> impl Iterator<Item = &str> {
         self.0
@@ -138,6 +144,11 @@ impl Since {
                 .unwrap_or_default()
                 .as_secs(),
         )
+    }
+
+    pub fn ago(time: Duration) -> Self {
+        let Self(now) = Self::now();
+        Self(now - time.as_secs())
     }
 
     /// The calls of the clients on these machines.

@@ -1,4 +1,4 @@
-//! Flux's source and kustomize controllers, with a Git server, beside a seed.
+//! Flux's controllers for sources, Kustomize and Helm, with a Git server, beside a seed.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -14,6 +14,11 @@ use super::{netns, packages, progress, rootfs};
 
 /// Of the repository, in the seed's network namespace.
 pub const URL: &str = "http://127.0.0.1:9418/cgi-bin/git/.git";
+
+/// The folder with the controllers, which are compiled unless the cache has them.
+pub fn programs() -> Result<PathBuf> {
+    rootfs::made_by("go/flux.sh", &[])
+}
 
 /// They stop when this is dropped.
 pub struct Flux {
@@ -31,7 +36,7 @@ impl Flux {
         content: &Path,
     ) -> Result<Self> {
         packages::ensure(&packages::GIT_SERVER)?;
-        let programs = rootfs::made_by("go/flux.sh", &[])?;
+        let programs = programs()?;
         let mut install = netns::command(netns, "sh");
         install
             .args(["-ec", r#""$0" apply --server-side -f "$1"; "$0" wait --for=condition=Established crds --all"#])
@@ -80,6 +85,7 @@ impl Flux {
             ("git", server),
             ("flux-source", source),
             ("flux-kustomize", controller("kustomize-controller")),
+            ("flux-helm", controller("helm-controller")),
         ];
         let processes = all
             .iter()

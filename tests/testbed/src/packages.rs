@@ -47,6 +47,12 @@ pub const REGISTRY: [Program; 3] = [
     program("docker-registry", "docker-registry"),
 ];
 
+/// What builds the Dockerfile and its base images.
+pub const IMAGE_BUILDER: [Program; 2] = [
+    program("buildah", "buildah"),
+    program("debootstrap", "debootstrap"),
+];
+
 /// What tests need to check a machine config without a machine.
 pub const CLOUD_INIT: [Program; 1] = [program("cloud-init", "cloud-init")];
 

@@ -27,6 +27,22 @@ impl Registry {
         state: &StateDir,
         namespace: &str,
         address: Ipv4Addr,
+        tls: &[PathBuf; 2],
+    ) -> Result<Self> {
+        let registry = Self::empty(state, namespace, address, tls)?;
+        let software = Software::built()?;
+        let archive = state.join("images.tar");
+        rootfs::write_images(&software, &archive)?;
+        for image in content::images(&software.tags) {
+            registry.push("docker-archive", &archive, &image.reference)?;
+        }
+        Ok(registry)
+    }
+
+    pub fn empty(
+        state: &StateDir,
+        namespace: &str,
+        address: Ipv4Addr,
         [certificate, key]: &[PathBuf; 2],
     ) -> Result<Self> {
         packages::ensure(&packages::REGISTRY)?;
@@ -48,17 +64,11 @@ impl Registry {
             ensure!(process.log_tail().contains("listening on"));
             Ok(())
         })?;
-        let registry = Self {
+        Ok(Self {
             namespace: namespace.to_owned(),
             address,
             _process: process,
-        };
-        let (software, archive) = (Software::built()?, state.join("images.tar"));
-        rootfs::write_images(&software, &archive)?;
-        for image in content::images(&software.tags) {
-            registry.push("docker-archive", &archive, &image.reference)?;
-        }
-        Ok(registry)
+        })
     }
 
     /// Uploads one image from an archive or folder. `transport` is skopeo's name for its format.

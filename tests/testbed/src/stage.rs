@@ -385,8 +385,11 @@ pub fn check_up_to_date(object: &Value) -> Result<()> {
     Ok(())
 }
 
-/// The operator's program: beside this one, or one folder up if this is a test in Cargo's `deps`.
+/// The operator's program: `SEEDBED_PROGRAM`, or the one beside this program, or one folder up if this is a test in Cargo's `deps`.
 pub fn program() -> Result<PathBuf> {
+    if let Some(program) = std::env::var_os("SEEDBED_PROGRAM") {
+        return Ok(program.into());
+    }
     let own = std::env::current_exe()?;
     let mut folders = own.ancestors().skip(1);
     let folder = folders
