@@ -1,7 +1,9 @@
 //! `rotate -f` beside other work on the keys, and who can read the new ones.
 
 use seedbed::machine::keys;
+use serde_json::json;
 
+use crate::machine::Machine;
 use crate::user::{Answers, UP, User, VERSION, assert_says, with_cluster, with_user};
 
 const ROTATE: &str = "rotate -f FILE --state STATE";
@@ -154,5 +156,53 @@ fn no_machine_gets_keys_that_are_not_saved() {
             .await;
         // Machines still accept the keys in the older directory.
         user.succeeds("restore -f FILE --state OTHER").await;
+    });
+}
+
+#[test]
+fn a_cluster_whose_encryption_key_was_rotated_can_move_to_its_own_configuration() {
+    with_cluster(async |user| {
+        user.succeeds(&format!("{ROTATE} --key Encryption --yes"))
+            .await;
+        let step = user.steps_of("Encryption");
+        let keys = {
+            let world = user.world();
+            let secret = world.seed.get("Secret", "prod-encryption").unwrap();
+            ["key1", "key2"]
+                .map(|name| json!({"name": name, "secret": secret.text(&format!("/data/{name}"))}))
+        };
+        let path = "/etc/kubernetes/kube-apiserver/own.yaml";
+        let content = json!({
+            "apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration",
+            "resources": [{"resources": ["secrets", "configmaps"], "providers": [{"secretbox": {"keys": keys}}, {"identity": {}}]}],
+        });
+        let files = json!([{"path": path, "content": content.to_string()}]);
+        let arguments = json!([{"name": "encryption-provider-config", "value": path}]);
+        user.script(&[
+            &format!(
+                "set ControlPlane prod spec.machineConfig={}",
+                json!({"files": files})
+            ),
+            &format!(
+                "set ControlPlane prod spec.apiServer={}",
+                json!({"extraArgs": arguments})
+            ),
+            "run 5m",
+        ])
+        .await;
+
+        let status = user.status("ControlPlane", "");
+        assert_eq!(status["health"], "Healthy", "{}", status["findings"]);
+        assert_eq!(user.steps_of("Encryption"), step);
+        let has_the_file = |machine: &Machine| machine.disk.file(path).is_some();
+        let world = user.world();
+        assert_eq!(
+            world
+                .machines
+                .values()
+                .filter(|one| has_the_file(one))
+                .count(),
+            3
+        );
     });
 }

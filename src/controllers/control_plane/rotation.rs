@@ -146,7 +146,7 @@ async fn may_go_on(
 async fn may_switch(published: &Published<'_>, next: &Next, client: &Client) -> Result<(), Hold> {
     let stored = &published.found.keys;
     if next.keys.contains(&Key::FrontProxyCa)
-        && !trusts_front_proxy(client, &stored.0[&Key::FrontProxyCa].pins).await?
+        && !trusts_front_proxy(client, &stored.in_use[&Key::FrontProxyCa].pins).await?
     {
         return Err(Hold::For(
             "aggregated APIs to learn of the new CA".to_owned(),
@@ -165,7 +165,7 @@ async fn may_retire(
     let (mut tokens, mut plugins) = (Vec::new(), Vec::new());
     if next.keys.contains(&Key::ServiceAccount) {
         let (since, now) = (&context.memory.switched, context.clock.monotonic());
-        let step = stored.0[&Key::ServiceAccount].record.step;
+        let step = stored.in_use[&Key::ServiceAccount].record.step;
         if since.get(now, Duration::MAX).as_deref() != Some(&step) {
             since.put(Arc::new(step), now);
         }
@@ -192,7 +192,7 @@ async fn clean(published: &Published<'_>, next: &Next, client: &Client) -> Resul
     let retired = next
         .keys
         .iter()
-        .flat_map(|key| stored.0[key].record.retired.clone());
+        .flat_map(|key| stored.in_use[key].record.retired.clone());
     if !distrust(client, &retired.collect::<Vec<_>>()).await? {
         return Err(Hold::For(
             "aggregated APIs to forget the old CAs".to_owned(),
@@ -201,7 +201,10 @@ async fn clean(published: &Published<'_>, next: &Next, client: &Client) -> Resul
         return Ok(());
     }
     let (memory, began) = (&context.memory.rewrite, context.clock.monotonic());
-    let pass = (stored.0[&Key::Encryption].record.step, next.edit.clone());
+    let pass = (
+        stored.in_use[&Key::Encryption].record.step,
+        next.edit.clone(),
+    );
     let known = memory
         .get(began, Duration::MAX)
         .filter(|known| known.0 == pass);
@@ -293,7 +296,10 @@ async fn write(published: &Published<'_>, next: &Next) -> Result<(), Stop<String
     // The watch may be late with these writes.
     context.memory.in_order.forget();
     for key in next.keys.iter().copied() {
-        let (name, known) = (secret(key).name(&spec.name), &published.found.keys.0[&key]);
+        let (name, known) = (
+            secret(key).name(&spec.name),
+            &published.found.keys.in_use[&key],
+        );
         let mut stored: Secret = get(&secrets.api, &name)
             .await
             .map_err(Error::api("reading a key"))?;

@@ -31,7 +31,12 @@ pub struct Stored {
 
 /// The keys that a control plane has.
 #[derive(Clone, Debug, Default)]
-pub struct StoredKeys(pub BTreeMap<Key, Stored>);
+pub struct StoredKeys {
+    /// Those that are in use, and that a rotation can therefore name.
+    pub in_use: BTreeMap<Key, Stored>,
+    /// Of all keys that were ever rotated, including an encryption key that the user's own configuration has taken over since.
+    records: BTreeMap<Key, Record>,
+}
 
 /// What to do once the machines have followed the last edit.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -83,21 +88,35 @@ impl StoredKeys {
             };
             Some((key, stored))
         };
-        Self(Key::ALL.into_iter().filter_map(stored).collect())
+        Self {
+            in_use: Key::ALL.into_iter().filter_map(stored).collect(),
+            records: state.records(),
+        }
     }
 
     pub fn steps(&self) -> Steps {
-        super::steps(self.0.iter().map(|(key, stored)| (key, &stored.record)))
+        super::steps(&self.records)
     }
 
     /// The keys that are in a phase.
     pub fn under_way(&self) -> impl Iterator<Item = (Key, &Record)> {
-        let records = self.0.iter().map(|(key, stored)| (*key, &stored.record));
+        let records = self
+            .in_use
+            .iter()
+            .map(|(key, stored)| (*key, &stored.record));
         records.filter(|(_, record)| record.phase.is_some())
     }
 
+    /// When the last rotation has made this key. A request from before that is done.
+    fn made(&self, key: Key) -> Option<Timestamp> {
+        self.records.get(&key).map(|record| record.made)
+    }
+
     fn such(&self, holds: impl Fn(Key, &Stored) -> bool) -> Vec<Key> {
-        let found = self.0.iter().filter(|(key, stored)| holds(**key, stored));
+        let found = self
+            .in_use
+            .iter()
+            .filter(|(key, stored)| holds(**key, stored));
         found.map(|(key, _)| *key).collect()
     }
 
@@ -133,9 +152,9 @@ impl StoredKeys {
             .keys
             .iter()
             .flatten()
-            .filter(|key| after.is_some() && !self.0.contains_key(key));
+            .filter(|key| !self.in_use.contains_key(key) && self.made(**key) < after);
         let first = |keys: &[Key], why: fn(&Stored) -> Option<String>| {
-            keys.iter().find_map(|key| why(&self.0[key]))
+            keys.iter().find_map(|key| why(&self.in_use[key]))
         };
         let (edit, keys, refusal) = if is_idle && !restored.is_empty() {
             (Edit::CleanAgain, restored, None)

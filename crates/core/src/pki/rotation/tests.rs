@@ -91,7 +91,7 @@ impl Seed {
         } = self.next()?;
         assert_eq!(refusal, None);
         let (key, name) = (keys[0], secret(keys[0]).name("prod"));
-        let settings = ((&self.control_plane).into(), self.keys().0[&key].made);
+        let settings = ((&self.control_plane).into(), self.keys().in_use[&key].made);
         let data = edit.apply((key, &name), &self.secrets[&name], settings, self.now);
         self.secrets.insert(name, data.unwrap());
         self.issue(true);
@@ -146,7 +146,7 @@ fn keys_stay_together_and_a_pod_with_the_first_ca_keeps_connecting() {
             Edit::Finish("1".to_owned())
         ]
     );
-    for key in seed.keys().0.into_keys() {
+    for key in seed.keys().in_use.into_keys() {
         let name = secret(key).name("prod");
         let text = |data: &SecretData| String::from_utf8(data[CERTIFICATE].0.clone()).unwrap();
         match key {

@@ -33,6 +33,13 @@ impl PkiState {
         self.rotated.get(&key).map(|(record, _)| record)
     }
 
+    pub fn records(&self) -> BTreeMap<Key, Record> {
+        let records = self.rotated.iter();
+        records
+            .map(|(key, (record, _))| (*key, record.clone()))
+            .collect()
+    }
+
     /// Whether a recorded step has brought the key of this Secret, so that machines may get it in place of another one.
     pub fn is_rotated(&self, of: &PkiSecret) -> bool {
         let mut all = self.rotated.iter();
@@ -47,7 +54,7 @@ impl PkiState {
             encrypt(control_plane);
         }
         let keys = Keys {
-            steps: rotation::steps(self.rotated.iter().map(|(key, (record, _))| (key, record))),
+            steps: rotation::steps(&self.records()),
             encrypts_with: self
                 .record(Key::Encryption)
                 .and_then(|it| it.encrypts_with.clone()),
