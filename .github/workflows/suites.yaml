@@ -25,7 +25,7 @@ jobs:
         suite: ${{ fromJSON(needs.list.outputs.suites) }}
     steps:
       - uses: actions/checkout@v4
-        # Some suites build earlier commits.
+        # Some suites build the last release.
         with: {fetch-depth: 0}
       - uses: actions/setup-go@v5
         with: {go-version: stable, cache: false}

@@ -17,7 +17,7 @@ fn read(file: &str) -> String {
 }
 
 /// The instructions of the Dockerfile, one per line.
-pub fn instructions() -> Vec<String> {
+fn instructions() -> Vec<String> {
     read("Dockerfile")
         .replace("\\\n", " ")
         .lines()
@@ -54,13 +54,13 @@ fn copy(from: &Path, to: &Path) {
 }
 
 /// Fills a folder with exactly the files that the Dockerfile copies.
-pub fn make_context(folder: &Path) {
+fn make_context(folder: &Path) {
     for path in copied() {
         copy(&root().join(&path), &folder.join(&path));
     }
 }
 
-/// Takes a second, while the build itself is in the suite `release`.
+/// Takes a second, while the build itself is in the suites `gitops` and `dist`.
 #[test]
 fn cargo_reads_the_workspace_in_the_build_context() {
     let context = tempfile::tempdir().unwrap();

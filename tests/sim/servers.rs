@@ -288,7 +288,7 @@ fn backups(machine: Option<&Machine>) -> String {
     Vec::from_iter(files.map(|(path, size)| format!("{path} {size}"))).join("\n")
 }
 
-/// Only the kubelet and the agent fail here. The suite `incidents` has the other repairs.
+/// Only the kubelet and the agent fail here. The suite `repair` has the other repairs.
 fn repair(machine: Option<&mut Machine>, arguments: &[&str]) -> String {
     let Some(machine) = machine else {
         return String::new();

@@ -58,6 +58,8 @@ fn argument(site: &Site) -> Result<()> {
         &site.servers.laptop,
     );
     let watch = Watch::through::<ControlPlane>(laptop.namespace(), laptop.file(KUBECONFIG))?;
+    // First, because a ControlPlane is stalled until its Secret exists.
+    site.edit(&audit_policy())?;
     site.on(4, CALL_THE_SERVICE)?;
     site.edit(&audited())?;
     site.awaits_rollouts(&[CONTROL_PLANE])?;
@@ -143,11 +145,12 @@ pub fn files_and_kubelets(site: &Site) -> Result<()> {
         ensure!(found.starts_with("nobody 644\nGREETING=hello"), "{found}");
     }
     site.run("kubectl wait nodes --all --for jsonpath={.status.capacity.pods}=99 --timeout 2m")?;
-    let served = site.get(POOL)?["status"]["machines"][0].take();
-    ensure!(
-        crate::cluster::servers(&served).contains(&"kubelet"),
-        "{served}"
-    );
+    // A new kubelet has no certificate when the operator first asks, and is asked again after five minutes.
+    block_until("the kubelet's certificate", MACHINES_LIMIT, || {
+        let row = site.get(POOL)?["status"]["machines"][0].take();
+        ensure!(crate::cluster::servers(&row).contains(&"kubelet"), "{row}");
+        Ok(())
+    })?;
     let restarted = ["containerd", "kubelet"].map(|name| Running::of_each(name, 1..=4));
     before.check_restarted(site, &restarted.concat(), &[])
 }
@@ -190,14 +193,18 @@ pub fn agent_images(site: &Site) -> Result<()> {
     })
 }
 
-/// No volume is given for the log.
-fn audited() -> Edit {
+fn audit_policy() -> Edit {
     let rules =
         "apiVersion: audit.k8s.io/v1\nkind: Policy\nrules: [{level: Metadata, verbs: [create]}]\n";
     let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "audit", "namespace": "clusters"}, "stringData": {"policy": rules}});
+    Edit::of(Base::Init).with_object(secret)
+}
+
+/// No volume is given for the log.
+fn audited() -> Edit {
     let file = json!({"path": AUDIT_POLICY, "contentFrom": {"secretKeyRef": {"name": "audit", "key": "policy"}}});
     Edit::of(Base::Init)
-        .with_object(secret)
+        .after(audit_policy())
         .argument("apiServer", "audit-policy-file", AUDIT_POLICY)
         .argument("apiServer", "audit-log-path", AUDIT_LOG)
         .modify_spec(move |spec| append(&mut spec["machineConfig"]["files"], file.clone()))
@@ -216,6 +223,7 @@ fn agent_image(image: &str) -> Edit {
 }
 
 validate![
+    audit_policy(),
     audited(),
     with_files("ControlPlane", "Nice=1"),
     files_and_more_pods(),

@@ -116,6 +116,13 @@ fn the_files_of_a_release_publish_a_control_plane() -> Result<()> {
     let cli = shell(folder, "tar -xf *.tar.gz && ./kubectl-seedbed --version")?;
     ensure!(cli.contains(&format!("{VERSION} (commit ")), "{cli}");
 
+    let checkout = root().to_str().context("the path is not UTF-8")?;
+    let program = std::fs::read(folder.join("seedbed"))?;
+    ensure!(
+        memchr::memmem::find(&program, checkout.as_bytes()).is_none(),
+        "the binary contains the path of its build folder"
+    );
+
     installs(folder)?;
 
     let listed = shell(folder, "jq --raw-output '.components[].purl' *.cdx.json")?;

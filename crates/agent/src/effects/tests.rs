@@ -1,4 +1,4 @@
-//! The journey `incidents` has a real API server. These are the cases that it cannot bring about.
+//! The suite `operate` has a real API server. These are the cases that it cannot bring about.
 
 use std::net::Ipv4Addr;
 
