@@ -187,9 +187,9 @@ fn a_cluster_whose_encryption_key_was_rotated_can_move_to_its_own_configuration(
                 "set ControlPlane prod spec.apiServer={}",
                 json!({"extraArgs": arguments})
             ),
-            "run 5m",
         ])
         .await;
+        user.waits(300).await;
 
         let status = user.status("ControlPlane", "");
         assert_eq!(status["health"], "Healthy", "{}", status["findings"]);
