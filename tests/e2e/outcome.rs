@@ -20,6 +20,8 @@ use testbed::{StateDir, netns};
 
 use crate::stage::MACHINES_LIMIT;
 
+/// After deletions, the warning about the quota stays until a compaction and a defragmentation, for up to 15 minutes.
+pub const RECOVERY_LIMIT: Duration = Duration::from_mins(16);
 /// All calls of the application have to succeed for so long.
 const QUIET: Duration = Duration::from_secs(5);
 /// metrics-server scrapes every 15 seconds, and a kubelet measures every 10 to 15.
@@ -120,7 +122,7 @@ impl Observed<'_> {
 
     /// Waits until Seedbed has no finding, nothing is out of service, and everything works.
     pub fn awaits_health(&self) -> Result<()> {
-        block_until("a healthy cluster", MACHINES_LIMIT, || {
+        block_until("a healthy cluster", RECOVERY_LIMIT, || {
             self.check_status()?;
             self.check_nodes_and_pods()?;
             self.check_application()?;

@@ -8,8 +8,9 @@ use testbed::application::Since;
 use testbed::wait::block_until;
 
 use crate::manifest::Edit;
+use crate::outcome::RECOVERY_LIMIT;
 use crate::site::{Site, commands_of_the_readme};
-use crate::stage::{MACHINES_LIMIT, SEED_LIMIT, tell};
+use crate::stage::{SEED_LIMIT, tell};
 
 /// The README's first command, with a worker.
 pub fn init_with_a_worker() -> Result<String> {
@@ -78,7 +79,7 @@ pub fn is_healthy(site: &Site) -> Result<()> {
 
 /// `seedbed status` also looks at the operator, and from the laptop.
 fn awaits_status(site: &Site) -> Result<()> {
-    block_until("a healthy status", MACHINES_LIMIT, || {
+    block_until("a healthy status", RECOVERY_LIMIT, || {
         let status = site.json("seedbed status prod -o json")?;
         ensure!(status["health"] == "Healthy", "{}", status["findings"]);
         is_spread(site)

@@ -33,7 +33,8 @@ fn unnoticed(
     changes: Changes,
     change: impl FnOnce() -> Result<()>,
 ) -> Result<()> {
-    let (before, load) = (members(site)?, site.load(work)?);
+    let before = members(site)?;
+    let load = site.load(work)?;
     without_failed_calls(site, change)?;
     let seen = load.end()?;
     tell("operate", &format!("{seen:?}"));
@@ -52,11 +53,9 @@ pub fn argument_and_certificates(site: &Site) -> Result<()> {
 }
 
 fn argument(site: &Site) -> Result<()> {
-    let (before, holder, laptop) = (
-        Running::on(site)?,
-        site.holder()?.name(),
-        &site.servers.laptop,
-    );
+    let before = Running::on(site)?;
+    let holder = site.holder()?.name();
+    let laptop = &site.servers.laptop;
     let watch = Watch::through::<ControlPlane>(laptop.namespace(), laptop.file(KUBECONFIG))?;
     // First, because a ControlPlane is stalled until its Secret exists.
     site.edit(&audit_policy())?;
@@ -108,7 +107,8 @@ fn certificates(site: &Site) -> Result<()> {
     let expiries = || {
         site.run(&format!("kubectl -n clusters get {CONTROL_PLANE} -o jsonpath={{.status.machines[*].certificatesExpire}}"))
     };
-    let (before, old) = (Running::on(site)?, expiries()?);
+    let before = Running::on(site)?;
+    let old = expiries()?;
     site.run("seedbed renew prod")?;
     block_until("new certificates on every machine", MACHINES_LIMIT, || {
         let new = expiries()?;

@@ -15,7 +15,10 @@ use crate::workloads::without_failed_calls;
 /// How many pods of Flannel have this version.
 pub fn pods_of(site: &Site, version: &str) -> Result<usize> {
     let images = site.run("kubectl -n kube-system get pods -l app=flannel -o jsonpath={.items[*].spec.containers[0].image}")?;
-    Ok(images.split(' ').filter(|it| it.ends_with(version)).count())
+    Ok(images
+        .split(' ')
+        .filter(|image| image.ends_with(version))
+        .count())
 }
 
 /// Its image has a shell and no Flannel, so its pod starts and then crashes.
@@ -48,12 +51,12 @@ pub fn unenforced_policies(site: &Site) -> Result<()> {
 
     let policies = builtin("policies", "network-policies", NETWORK_POLICIES.version);
     site.write_manifest("enforced.yaml", &policies)?;
-    let (is_accepted, said) = site.attempt("seedbed up -f enforced.yaml --check")?;
+    let (is_accepted, output) = site.attempt("seedbed up -f enforced.yaml --check")?;
     // The machines share this computer's kernel, and cannot load modules.
     let has_module = Path::new("/sys/module/nft_queue").exists();
     ensure!(
-        is_accepted == has_module && said.contains("nft_queue") != has_module,
-        "{said}"
+        is_accepted == has_module && output.contains("nft_queue") != has_module,
+        "{output}"
     );
     Ok(())
 }

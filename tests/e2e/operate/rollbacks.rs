@@ -85,7 +85,9 @@ pub fn wrong_kubelet_setting(site: &Site) -> Result<()> {
 pub fn wrong_file(site: &Site) -> Result<()> {
     let read = || {
         let servers = site.servers.servers.iter();
-        Vec::from_iter(servers.map(|it| [MOTD, DROP_IN].map(|path| fs::read(it.file(path)).ok())))
+        Vec::from_iter(
+            servers.map(|server| [MOTD, DROP_IN].map(|path| fs::read(server.file(path)).ok())),
+        )
     };
     let before = read();
     is_taken_back(

@@ -12,11 +12,11 @@ use crate::workloads::without_failed_calls;
 
 pub fn protections(site: &Site) -> Result<()> {
     for (objects, count) in [("-f cluster.yaml", 2), ("namespace clusters", 1)] {
-        let said = site.fails(&format!("kubectl delete --dry-run=server {objects}"))?;
-        let by_policy = said.contains("seedbed.dev/protected-") || count == 1;
+        let output = site.fails(&format!("kubectl delete --dry-run=server {objects}"))?;
+        let by_policy = output.contains("seedbed.dev/protected-") || count == 1;
         ensure!(
-            said.matches("is protected").count() == count && by_policy,
-            "{said}"
+            output.matches("is protected").count() == count && by_policy,
+            "{output}"
         );
     }
     a_plugin_cannot_relabel_a_node(site)?;
@@ -54,15 +54,15 @@ fn a_plugin_cannot_relabel_a_node(site: &Site) -> Result<()> {
         "node-role.kubernetes.io/control-plane",
         "node-restriction.kubernetes.io/founder",
     ] {
-        let (has_worked, said) = patch(&format!(r#"{{"labels": {{"{label}": ""}}}}"#))?;
+        let (has_worked, output) = patch(&format!(r#"{{"labels": {{"{label}": ""}}}}"#))?;
         ensure!(
-            !has_worked && said.contains("a service account may not"),
-            "{said}"
+            !has_worked && output.contains("a service account may not"),
+            "{output}"
         );
     }
-    let (has_worked, said) =
+    let (has_worked, output) =
         patch(r#"{"annotations": {"flannel.alpha.coreos.com/note": "its own"}}"#)?;
-    ensure!(has_worked, "{said}");
+    ensure!(has_worked, "{output}");
     Ok(())
 }
 
@@ -70,12 +70,12 @@ fn an_older_build_replaces_nothing(site: &Site) -> Result<()> {
     let image = "kubectl -n seedbed-system get deployment seedbed -o jsonpath={..image}";
     let older = r"sed -E 's/(\(commit [0-9a-f]+ )2[0-9]{3}-/\12001-/g' /usr/local/bin/seedbed >older && chmod +x older";
     let before = site.run(image)?;
-    let said = site.run(&format!(
+    let output = site.run(&format!(
         "{older} && ./older --version && ./older up -f cluster.yaml"
     ))?;
     ensure!(
-        said.contains("keeps its build of") && site.run(image)? == before,
-        "{said}"
+        output.contains("keeps its build of") && site.run(image)? == before,
+        "{output}"
     );
     Ok(())
 }
@@ -92,37 +92,37 @@ pub fn kubectl_and_up(site: &Site) -> Result<()> {
         let up_with_more = "seedbed up -f more.yaml --yes";
         site.run(up_with_more)?;
         ensure!(site.run(&limits)? == "Delete Delete");
-        let said = site.run("kubectl apply -f cluster.yaml")?;
+        let output = site.run("kubectl apply -f cluster.yaml")?;
         ensure!(
-            !said.contains("Warning") && site.run(&limits)?.is_empty(),
-            "{said}"
+            !output.contains("Warning") && site.run(&limits)?.is_empty(),
+            "{output}"
         );
-        let said = site.run(&format!("{up_with_more} --check"))?;
-        let is_shown = said
+        let output = site.run(&format!("{up_with_more} --check"))?;
+        let is_shown = output
             .matches("~ spec.rollout.onDrainTimeout: Wait -> Delete")
             .count()
             == 2;
-        ensure!(is_shown && !said.contains("ConfigMap"), "{said}");
+        ensure!(is_shown && !output.contains("ConfigMap"), "{output}");
 
         site.write_manifest("slip.yaml", &other_worker())?;
-        let said = site.fails("echo n | script -qec 'seedbed up -f slip.yaml' /dev/null")?;
-        ensure!(said.contains("server-4"), "{said}");
+        let output = site.fails("echo n | script -qec 'seedbed up -f slip.yaml' /dev/null")?;
+        ensure!(output.contains("server-4"), "{output}");
         site.write_manifest("other.yaml", &forced_drains().and(other_pod_range()))?;
-        let said = site.fails("seedbed up -f - <other.yaml")?;
+        let output = site.fails("seedbed up -f - <other.yaml")?;
         ensure!(
-            said.contains("podCIDRs")
-                && said.contains("nothing was changed")
+            output.contains("podCIDRs")
+                && output.contains("nothing was changed")
                 && site.run(&limits)?.is_empty(),
-            "{said}"
+            "{output}"
         );
 
         site.write_manifest("bare.yaml", &unprotected_pool())?;
         site.run(&format!(
             "kubectl -n clusters annotate {POOL} seedbed.dev/protected-"
         ))?;
-        let said = site
+        let output = site
             .run("kubectl apply set-last-applied -f bare.yaml && seedbed up -f bare.yaml --yes")?;
-        ensure!(said.contains("protect NodePool prod-workers"), "{said}");
+        ensure!(output.contains("protect NodePool prod-workers"), "{output}");
         site.run(up_with_more)?;
         ensure!(protection()? == "true" && site.run(&limits)? == "Delete Delete");
         site.run(UP_AGREED)?;
@@ -140,22 +140,22 @@ pub fn stale_file(site: &Site) -> Result<()> {
     site.change(&longer_retention())?;
     site.run("seedbed up")?;
 
-    let said = site.fails(&format!(
+    let output = site.fails(&format!(
         "{colleague} && echo n | script -qec 'seedbed up' /dev/null"
     ))?;
     ensure!(
-        said.contains("undoes a change that was made elsewhere") && site.run(LAST)? == "30",
-        "{said}"
+        output.contains("undoes a change that was made elsewhere") && site.run(LAST)? == "30",
+        "{output}"
     );
     let refusal = site.fails(&format!("{colleague} && seedbed up </dev/null"))?;
     ensure!(
         refusal.contains("add --yes") && site.run(LAST)? == "30",
         "{refusal}"
     );
-    let said = site.run(&format!("{colleague} && seedbed up --yes </dev/null"))?;
+    let output = site.run(&format!("{colleague} && seedbed up --yes </dev/null"))?;
     ensure!(
-        said.contains("undoes a change") && site.run(LAST)?.is_empty(),
-        "{said}"
+        output.contains("undoes a change") && site.run(LAST)?.is_empty(),
+        "{output}"
     );
     site.run("mv colleague/cluster.yaml . && rm -r colleague")
         .map(drop)

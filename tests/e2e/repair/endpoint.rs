@@ -30,8 +30,8 @@ pub fn dead_webhook(site: &Site) -> Result<()> {
         }],
     });
     site.run(&format!("echo '{webhook}' | kubectl create -f -"))?;
-    let said = site.fails(UP)?;
-    ensure!(said.contains("policy.example.net"), "{said}");
+    let output = site.fails(UP)?;
+    ensure!(output.contains("policy.example.net"), "{output}");
     site.repairs("WebhookDown", None)?;
     is_healthy(site)?;
     site.run("kubectl delete validatingwebhookconfiguration policy")
@@ -79,8 +79,8 @@ pub fn lost_endpoint(site: &Site) -> Result<()> {
     site.may_lose(&[4]);
     (1..=4).try_for_each(|server| site.block(server, &["ip daddr 10.0.0.10"]))?;
     operator_keeps_leading(site)?;
-    let said = site.fails(&format!("timeout 30 {UP}"))?;
-    ensure!(!said.contains("is ready"), "{said}");
+    let output = site.fails(&format!("timeout 30 {UP}"))?;
+    ensure!(!output.contains("is ready"), "{output}");
     site.change(&node_local("10.0.0.11"))?;
     site.repairs("EndpointDown", None)
 }

@@ -24,8 +24,8 @@ const DELETE: &str = "kubectl delete --raw '/api/v1/namespaces/default/configmap
 
 /// Stores ConfigMaps until etcd refuses. Their `name` may contain `$n`.
 fn fill(site: &Site, name: &str) -> Result<()> {
-    let said = site.run(&format!("{STORE}; for n in $(seq 600); do store {name} 2>refusal || ! grep 'space exceeded' refusal || break; done"))?;
-    ensure!(!said.is_empty(), "it has not filled up");
+    let output = site.run(&format!("{STORE}; for n in $(seq 600); do store {name} 2>refusal || ! grep 'space exceeded' refusal || break; done"))?;
+    ensure!(!output.is_empty(), "it has not filled up");
     Ok(())
 }
 
@@ -42,8 +42,8 @@ pub fn full_of_history(site: &Site) -> Result<()> {
 fn fill_with_objects(site: &Site) -> Result<()> {
     for round in 0..3 {
         fill(site, &format!("large-{round}-$n"))?;
-        if let Ok(said) = site.fails(UP) {
-            ensure!(said.contains("raise quota-backend-bytes"), "{said}");
+        if let Ok(output) = site.fails(UP) {
+            ensure!(output.contains("raise quota-backend-bytes"), "{output}");
             return Ok(());
         }
     }

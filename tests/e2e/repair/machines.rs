@@ -12,8 +12,8 @@ pub fn stopped_services(site: &Site) -> Result<()> {
     site.may_lose(&[2, 4]);
     site.on(2, "systemctl stop containerd")?;
     site.on(4, "systemctl disable --now kubelet")?;
-    let said = site.run(&format!("{UP} --check"))?;
-    ensure!(said.matches("would be repaired").count() == 2, "{said}");
+    let output = site.run(&format!("{UP} --check"))?;
+    ensure!(output.matches("would be repaired").count() == 2, "{output}");
     site.on(4, "! systemctl is-active kubelet")?;
     site.repairs("KubeletDown", Some(4))?;
     site.on(2, "ctr version")?;
@@ -185,8 +185,8 @@ pub fn dead_server(site: &Site) -> Result<()> {
     )?;
     let advice = site.finds_first("MachineDown", Some(3))?;
     site.on(4, "systemctl stop kubelet")?;
-    let said = site.fails(&format!("echo >>/usr/local/bin/seedbed && {UP}"))?;
-    ensure!(said.contains("left out:\n  server-3: "), "{said}");
+    let output = site.fails(&format!("echo >>/usr/local/bin/seedbed && {UP}"))?;
+    ensure!(output.contains("left out:\n  server-3: "), "{output}");
     site.on(4, "systemctl is-active kubelet")?;
     site.unblock(3)?;
     site.follow(&advice).map(drop)

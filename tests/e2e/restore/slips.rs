@@ -21,13 +21,13 @@ fn back_up(site: &Site, mark: &str) -> Result<String> {
 
 /// Ends a restore once its data is staged.
 fn interrupt(site: &Site, backup: &str) -> Result<()> {
-    let said = site.fails(&format!(
+    let output = site.fails(&format!(
         "printf '%s\\n' 'lock the machines' 'preparing the data on server-'{{1,2,3}} >steps && \
          SEEDBED_TEST_STEPS=steps {RESTORE} --backup {backup} --yes"
     ))?;
     ensure!(
-        said.contains("stopped after the step: back up the old cluster"),
-        "{said}"
+        output.contains("stopped after the step: back up the old cluster"),
+        "{output}"
     );
     ensure!(leftovers(site)?.contains("/var/lib/etcd/restore"));
     Ok(())
@@ -39,7 +39,8 @@ fn leftovers(site: &Site) -> Result<String> {
 }
 
 pub fn interrupted_restore(site: &Site) -> Result<()> {
-    let (wrong, right) = (back_up(site, "wrong")?, back_up(site, "right")?);
+    let wrong = back_up(site, "wrong")?;
+    let right = back_up(site, "right")?;
     back_up(site, "present")?;
     interrupt(site, &wrong)?;
     site.repairs("RestoreLeftOver", None)?;
@@ -90,7 +91,7 @@ pub fn lost_quorum_in_a_rotation(site: &Site) -> Result<()> {
     lost().try_for_each(|server| site.block(server, &["iifname eth0", "oifname eth0"]))?;
     eventually("the restore", || {
         site.run(&format!("{RESTORE} --yes"))
-            .inspect(|said| say(said))
+            .inspect(|output| say(output))
     })?;
     for (server, count) in lost().zip([2, 3]) {
         site.unblock(server)?;

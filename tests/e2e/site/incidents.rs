@@ -10,7 +10,7 @@ use testbed::progress::say;
 use testbed::wait::block_until;
 
 use super::{CONTROL_PLANE, Site, UP, UP_AGREED};
-use crate::stage::MACHINES_LIMIT;
+use crate::outcome::RECOVERY_LIMIT;
 
 impl Site<'_> {
     /// Allows the Nodes of these servers to turn NotReady in the present step, and their pods to fail.
@@ -54,7 +54,7 @@ impl Site<'_> {
         ensure!(!command.is_empty(), "no command was advised");
         // A person would answer its question.
         let command = if command == UP { UP_AGREED } else { command };
-        self.run(command).inspect(|said| say(said))
+        self.run(command).inspect(|output| say(output))
     }
 
     /// For an incident that needs nothing but the advised command.
@@ -93,7 +93,7 @@ impl Site<'_> {
     pub fn holders(&self) -> Vec<u8> {
         let has_it = |server: &u8| {
             self.on(*server, "ip address show to 10.0.0.10")
-                .is_ok_and(|said| !said.is_empty())
+                .is_ok_and(|output| !output.is_empty())
         };
         (1..=3).filter(has_it).collect()
     }
@@ -171,7 +171,7 @@ pub fn blocks_of(page: &str, heading: &str) -> Result<Vec<String>> {
 /// Waits until `look` succeeds, and says how long that took.
 pub fn eventually<T>(what: &str, look: impl FnMut() -> Result<T>) -> Result<T> {
     let began = Instant::now();
-    let found = block_until(what, MACHINES_LIMIT, look)?;
+    let found = block_until(what, RECOVERY_LIMIT, look)?;
     say(&format!("waited {:.0?} for {what}", began.elapsed()));
     Ok(found)
 }
