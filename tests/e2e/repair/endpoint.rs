@@ -39,11 +39,11 @@ pub fn dead_webhook(site: &Site) -> Result<()> {
 }
 
 pub fn hung_virtual_ip(site: &Site) -> Result<()> {
-    let holder = site.holders().pop().context("nobody has the address")?;
+    let holder = site.holders()?.pop().context("nobody has the address")?;
     site.on(holder, "systemctl kill -s STOP seedbed-virtual-ip")?;
     let advice = site.finds_first("EndpointDown", None)?;
     eventually("another holder", || {
-        site.holders()
+        site.holders()?
             .pop()
             .filter(|now| *now != holder)
             .context("none yet")
@@ -60,7 +60,7 @@ pub fn deleted_virtual_ip(site: &Site) -> Result<()> {
     site.write_manifest("wrong.yaml", &without_virtual_ip())?;
     site.run("kubectl apply -f wrong.yaml")?;
     site.finds_first("Stalled", None)?;
-    ensure!(site.holders().len() == 1);
+    ensure!(site.holders()?.len() == 1);
     // The load balancer that was to take the address over never does.
     site.run(&format!("{ACCEPT}=10.0.0.10:6443"))?;
     eventually("the address to go", || {

@@ -89,20 +89,19 @@ impl Site<'_> {
         self.on(server, "nft delete table inet incident").map(drop)
     }
 
-    /// The servers that have the virtual IP.
-    pub fn holders(&self) -> Vec<u8> {
-        let has_it = |server: &u8| {
-            self.on(*server, "ip address show to 10.0.0.10")
-                .is_ok_and(|output| !output.is_empty())
-        };
-        (1..=3).filter(has_it).collect()
+    /// The numbers of the servers that have the virtual IP.
+    pub fn holders(&self) -> Result<Vec<u8>> {
+        let holders = self.with_virtual_ip()?.into_iter();
+        holders
+            .map(|server| Ok(server.name().trim_start_matches("server-").parse()?))
+            .collect()
     }
 
     /// Waits until the forwarder of the virtual IP has taken its clients from a `sick` server, on which it may have had none.
     pub fn clients_leave(&self, sick: u8, mut fault: impl FnMut() -> Result<()>) -> Result<()> {
         // Connections go to the API servers in turn, and an idle watch never ends by itself.
         self.run("for _ in 1 2 3 4 5 6; do timeout 60 kubectl get --raw '/api/v1/limitranges?watch=1' >/dev/null 2>&1 & sleep 0.3; done; sleep 1")?;
-        let holder = self.holders().pop().context("nobody has the address")?;
+        let holder = self.holders()?.pop().context("nobody has the address")?;
         let list = format!(
             "ss -Htnp state established dst 10.0.0.1{sick}:6443 | awk '/\"virtual-ip\"/ {{ print $3 }}'"
         );
