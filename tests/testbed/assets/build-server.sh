@@ -63,6 +63,7 @@ cat >etc/containerd/container.toml <<'END'
 version = 3
 [plugins."io.containerd.cri.v1.runtime"]
 restrict_oom_score_adj = true
+stats_collect_period = "1m"
 END
 
 case $(uname -m) in x86_64) arch=amd64 ;; *) arch=arm64 ;; esac
