@@ -6,7 +6,7 @@ use crate::site::incidents::eventually;
 use crate::site::{Site, UP};
 
 /// Prints the ID of the agent's process.
-const AGENT: &str = r"ss -Hltnp sport = :10270 | grep -oP 'pid=\K[0-9]+'";
+const AGENT: &str = r"ss -Hltnp sport = :10270 | grep -oP 'pid=\K[0-9]+' | sort -u";
 
 pub fn stopped_services(site: &Site) -> Result<()> {
     site.may_lose(&[2, 4]);
