@@ -4,6 +4,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use testbed::progress::say;
 
 use super::QUOTA_MIB;
 use crate::edits;
@@ -13,36 +14,50 @@ use crate::site::{Site, UP};
 pub const ETCD_CLUSTER: &str =
     "kubectl -n clusters get etcdclusters.seedbed.dev prod --request-timeout 10s";
 const WRITE: &str = "kubectl annotate --overwrite --request-timeout 5s service web written=$RANDOM";
-/// Stores 900 kB as ConfigMap `$1`. `kubectl apply` would take seconds to parse that.
+/// Stores `$2` bytes as ConfigMap `$1`. `kubectl apply` would take seconds to parse a large one.
 const STORE: &str = r#"store() {
-    printf '{"metadata": {"name": "%s", "labels": {"incident": "etcd"}}, "data": {"a": "%s"}}' $1 $(head -c 675000 /dev/urandom | base64 -w 0) >large.json
+    printf '{"metadata": {"name": "%s", "labels": {"incident": "etcd"}}, "data": {"a": "%s"}}' $1 $(base64 -w 0 /dev/urandom | head -c $2) >large.json
     all=/api/v1/namespaces/default/configmaps
     if [ $1 = "$last" ]; then kubectl replace --validate=false --raw $all/$1 -f large.json; else kubectl create --raw $all -f large.json; fi >/dev/null && last=$1
 }"#;
+const LARGE_BYTES: u32 = 900_000;
+const SMALL_BYTES: u32 = 90_000;
 /// With one request, so that the operator's next compaction frees them all.
 const DELETE: &str = "kubectl delete --raw '/api/v1/namespaces/default/configmaps?labelSelector=incident' >/dev/null";
 
 /// Stores ConfigMaps until etcd refuses. Their `name` may contain `$n`.
-fn fill(site: &Site, name: &str) -> Result<()> {
-    let output = site.run(&format!("{STORE}; for n in $(seq 600); do store {name} 2>refusal || ! grep 'space exceeded' refusal || break; done"))?;
+fn fill(site: &Site, name: &str, bytes: u32) -> Result<()> {
+    let output = site.run(&format!("{STORE}; for n in $(seq 600); do store {name} {bytes} 2>refusal || ! grep 'space exceeded' refusal || break; done"))?;
     ensure!(!output.is_empty(), "it has not filled up");
     Ok(())
 }
 
 /// F35.
 pub fn full_of_history(site: &Site) -> Result<()> {
-    fill(site, "large")?;
+    fill(site, "large", LARGE_BYTES)?;
     let advice = site.finds_first("DatabaseFull", None)?;
     site.until("writes", WRITE)?;
     site.follow(&advice)?;
     site.run("kubectl delete configmap large").map(drop)
 }
 
-/// Fills it until no compaction helps, and `up` says so.
+/// Stores objects until the database takes 82% of its quota.
+fn nearly_fill(site: &Site) -> Result<()> {
+    site.run(&format!(
+        "{STORE}; for n in $(seq 200); do store large-$n {LARGE_BYTES} || exit; \
+         ssh ubuntu@10.0.0.11 curl -s localhost:2381/metrics | awk '/^etcd_mvcc_db_total_size_in_bytes/ {{ size = $2 }} \
+         /^etcd_server_quota_backend_bytes/ {{ exit size < 0.82 * $2 }}' && break; done"
+    ))
+    .map(drop)
+}
+
+/// Fills the rest until no compaction helps, and `up` says so. Large objects would leave up to 9% of the file unused, so close to
+/// the tenth at which Seedbed clears the alarm that a few expiring keys could free it.
 fn fill_with_objects(site: &Site) -> Result<()> {
     for round in 0..3 {
-        fill(site, &format!("large-{round}-$n"))?;
+        fill(site, &format!("small-{round}-$n"), SMALL_BYTES)?;
         if let Ok(output) = site.fails(UP) {
+            say(&output);
             ensure!(output.contains("raise quota-backend-bytes"), "{output}");
             return Ok(());
         }
@@ -51,11 +66,7 @@ fn fill_with_objects(site: &Site) -> Result<()> {
 }
 
 pub fn full_of_objects(site: &Site) -> Result<()> {
-    site.run(&format!(
-        "{STORE}; for n in $(seq 200); do store early-$n || exit; \
-         ssh ubuntu@10.0.0.11 curl -s localhost:2381/metrics | awk '/^etcd_mvcc_db_total_size_in_bytes/ {{ size = $2 }} \
-         /^etcd_server_quota_backend_bytes/ {{ exit size < 0.82 * $2 }}' && break; done"
-    ))?;
+    nearly_fill(site)?;
     site.finds_first("DatabaseFilling", None)?;
     fill_with_objects(site)?;
     // For longer than a Lease lasts.
@@ -68,6 +79,7 @@ pub fn full_of_objects(site: &Site) -> Result<()> {
 }
 
 pub fn raised_quota(site: &Site) -> Result<()> {
+    nearly_fill(site)?;
     fill_with_objects(site)?;
     site.change(&edits::quota(2 * QUOTA_MIB))?;
     site.repairs("DatabaseFull", None)?;
