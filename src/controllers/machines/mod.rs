@@ -28,7 +28,7 @@ use kube::{Client, Resource};
 use seedbed_core::domain::NodeName;
 use seedbed_core::machine::{LackingFile, MachineSpec};
 use seedbed_core::rollout::group::MachineGroup;
-use seedbed_core::rollout::{Attempt, Attempts, MachineAnswers, with_attempts};
+use seedbed_core::rollout::{ANSWER_PERIOD, Attempt, Attempts, MachineAnswers, with_attempts};
 
 use self::agents::AgentTrust;
 pub use self::policy::{MaxUnavailable, Policy, Quorum};
@@ -61,6 +61,8 @@ pub struct MachineMemory {
     attempts: Expiring<Attempts>,
     /// The first machine that refuses a new agent, with the generation of the spec. Its age tells since when.
     refusing_agent: Expiring<(NodeName, Option<i64>)>,
+    /// What the status has said when a machine last got a new agent.
+    restarting_agent: Expiring<String>,
     served: ServedMemory,
     pub logged: Logged,
 }
@@ -136,12 +138,36 @@ impl<K: Resource<DynamicType = ()> + Sync> Driver<'_, K> {
         let attempts = self.note_attempts(group, sent, time);
         let mut standing = policy.standing(&decision, &answers.agents, &attempts);
         standing.is_agent_refused = self.agent_refused_for(answers, &attempts, time) >= AGENT_TRIAL;
+        standing.agent_update = self.agent_update(answers, &attempts, time);
         standing.held_drains = held_drains;
         Ok(Rolled {
             standing,
             decision,
             attempts,
         })
+    }
+
+    /// The old agent reports the new manifest before the kubelet stops it, so an update outlasts the last report that lacks it.
+    fn agent_update(
+        &self,
+        answers: &MachineAnswers,
+        attempts: &Attempts,
+        now: Duration,
+    ) -> Option<String> {
+        let restarting = &self.memory.restarting_agent;
+        let Some(message) = rollout_status::agent_update(&answers.agents) else {
+            return restarting.get(now, ANSWER_PERIOD).map(Arc::unwrap_or_clone);
+        };
+        let has_just_got_it = |(machine, last): (&NodeName, &Attempt)| {
+            let account = answers.agents.get(machine);
+            last.at == now
+                && last.refused.is_none()
+                && matches!(account, Some(Ok(account)) if status::lacks_agent(account))
+        };
+        if attempts.iter().any(has_just_got_it) {
+            restarting.put(Arc::new(message.clone()), now);
+        }
+        Some(message)
     }
 
     /// How long the same machine has refused the agent of this spec; zero if none does.

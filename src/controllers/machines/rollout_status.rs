@@ -29,6 +29,8 @@ pub struct Standing {
     needs_person: bool,
     /// Says which machines are still taking files that need no restart. These have no plan.
     reloading: Option<String>,
+    /// Says which machines lack the new agent, or have only just got it and may be restarting it.
+    pub(super) agent_update: Option<String>,
     /// A machine has refused a new agent for longer than a pull and a trial take.
     pub(super) is_agent_refused: bool,
     /// The machines whose drain only a person can end, as this reconcile has found.
@@ -131,19 +133,23 @@ impl Standing {
 /// which it is until its trial pod has run.
 fn reloading(accounts: &Accounts, attempts: &Attempts) -> Option<String> {
     let is_taken = refusing(accounts, attempts).is_empty();
-    let lacking = |lacks: fn(&Account) -> bool| {
-        let behind = accounts
-            .iter()
-            .filter(|(_, answer)| answer.as_ref().is_ok_and(lacks));
-        short_list(behind.map(|(name, _)| name.to_string()).collect())
-    };
-    if let Some(names) = lacking(lacks_agent) {
-        return Some(format!("updating the agent on {names}"));
-    }
-    let names = lacking(|account| !account.lacking.is_empty()).filter(|_| is_taken)?;
-    Some(format!(
-        "updating certificates or other files on {names}, without a restart"
-    ))
+    agent_update(accounts).or_else(|| {
+        let names = machines_that(accounts, |account| !account.lacking.is_empty())?;
+        is_taken
+            .then(|| format!("updating certificates or other files on {names}, without a restart"))
+    })
+}
+
+/// Names the machines that lack the new agent.
+pub(super) fn agent_update(accounts: &Accounts) -> Option<String> {
+    machines_that(accounts, lacks_agent).map(|names| format!("updating the agent on {names}"))
+}
+
+fn machines_that(accounts: &Accounts, lack: fn(&Account) -> bool) -> Option<String> {
+    let behind = accounts
+        .iter()
+        .filter(|(_, answer)| answer.as_ref().is_ok_and(lack));
+    short_list(behind.map(|(name, _)| name.to_string()).collect())
 }
 
 /// A rollout as the new status has it.
@@ -176,6 +182,7 @@ pub fn add(
         is_wanted,
         needs_person,
         ref reloading,
+        ref agent_update,
         is_agent_refused,
         ..
     } = rollout.standing;
@@ -202,7 +209,8 @@ pub fn add(
                 message = text;
                 (RECONCILING, Reason::RollingOut)
             }
-            _ => return,
+            // A new operator brings new agents without a change of the spec, which leaves `Ready` alone.
+            _ => return set_outdated(conditions, agent_update.as_deref()),
         },
         _ if !is_wanted => return,
         RolloutPhase::AwaitingApproval => (STALLED, Reason::AwaitingApproval),
@@ -214,9 +222,7 @@ pub fn add(
         RolloutPhase::Held | RolloutPhase::Rolling => (RECONCILING, Reason::RollingOut),
         RolloutPhase::AwaitingWindow => (RECONCILING, Reason::AwaitingWindow),
     };
-    if conditions.state(UP_TO_DATE) != Some(State::False) {
-        conditions.set(UP_TO_DATE, false, Reason::Outdated, message);
-    }
+    set_outdated(conditions, Some(message));
     // Whatever is said already is more specific.
     let is_true = |kind| conditions.state(kind) == Some(State::True);
     if is_true(STALLED) || is_true(kind) {
@@ -226,6 +232,15 @@ pub fn add(
     if kind == STALLED {
         // kstatus reports a failure only if nothing is in progress.
         conditions.set(RECONCILING, false, Reason::Blocked, "");
+    }
+}
+
+/// Keeps a message that is there already, because that is more specific.
+fn set_outdated(conditions: &mut Conditions, message: Option<&str>) {
+    if let Some(message) = message
+        && conditions.state(UP_TO_DATE) != Some(State::False)
+    {
+        conditions.set(UP_TO_DATE, false, Reason::Outdated, message);
     }
 }
 

@@ -1,6 +1,7 @@
 //! Services, programs and Nodes of a server or a worker fail.
 
 use anyhow::{Result, ensure};
+use testbed::wait::Hopeless;
 
 use crate::site::incidents::eventually;
 use crate::site::{Site, UP};
@@ -189,7 +190,24 @@ pub fn dead_server(site: &Site) -> Result<()> {
     ensure!(output.contains("left out:\n  server-3: "), "{output}");
     site.on(4, "systemctl is-active kubelet")?;
     site.unblock(3)?;
-    site.follow(&advice).map(drop)
+    site.follow(&advice)?;
+    agents_take_the_new_build(site)
+}
+
+/// Meanwhile, the status neither blames an agent that restarts, nor calls the cluster healthy.
+fn agents_take_the_new_build(site: &Site) -> Result<()> {
+    eventually("the new agents", || {
+        let status = site.json("seedbed status prod -o json")?;
+        let findings = status["findings"].to_string();
+        ensure!(!findings.contains("AgentDown"), Hopeless(findings));
+        ensure!(status["health"] == "Healthy", "{findings}");
+        Ok(())
+    })?;
+    let images = site.run(
+        "kubectl get pods -A -l '!seedbed.dev/pod-check' -o jsonpath={..spec.containers[*].image} | xargs -n 1 | grep ^seedbed.invalid | sort -u",
+    )?;
+    ensure!(images.lines().count() == 1, "pods still run {images}");
+    Ok(())
 }
 
 /// Stops the process whose ID a script prints. Returns that ID.

@@ -15,6 +15,8 @@ use crate::{Phase, find, is_false, message};
 pub(super) const STARTING: SignedDuration = SignedDuration::from_mins(2);
 /// How long agents may take to update themselves, or to take files that need no restart.
 const RELOADING: SignedDuration = SignedDuration::from_mins(5);
+/// The same for each machine, if that takes longer. They go one at a time.
+const RELOADING_ONE: SignedDuration = SignedDuration::from_secs(90);
 
 pub struct Facts<'a> {
     pub view: &'a View,
@@ -80,7 +82,9 @@ impl<'a> Facts<'a> {
     /// Whether agents are bringing machines up to date without a plan.
     pub(super) fn is_reloading(&self) -> bool {
         let view = self.view;
-        outdated_since(view.conditions()).is_some_and(|time| self.is_within(RELOADING, time))
+        let of_all: SignedDuration = view.machines().map(|_| RELOADING_ONE).sum();
+        let limit = RELOADING.max(of_all);
+        outdated_since(view.conditions()).is_some_and(|time| self.is_within(limit, time))
             && view.control_plane.spec.has_agent()
             && view
                 .rollout()
