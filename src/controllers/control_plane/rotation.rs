@@ -296,10 +296,8 @@ async fn write(published: &Published<'_>, next: &Next) -> Result<(), Stop<String
     // The watch may be late with these writes.
     context.memory.in_order.forget();
     for key in next.keys.iter().copied() {
-        let (name, known) = (
-            secret(key).name(&spec.name),
-            &published.found.keys.in_use[&key],
-        );
+        let name = secret(key).name(&spec.name);
+        let known = &published.found.keys.in_use[&key];
         let mut stored: Secret = get(&secrets.api, &name)
             .await
             .map_err(Error::api("reading a key"))?;
