@@ -159,10 +159,7 @@ impl<K: Resource<DynamicType = ()> + Sync> Driver<'_, K> {
             return restarting.get(now, ANSWER_PERIOD).map(Arc::unwrap_or_clone);
         };
         let has_just_got_it = |(machine, last): (&NodeName, &Attempt)| {
-            let account = answers.agents.get(machine);
-            last.at == now
-                && last.refused.is_none()
-                && matches!(account, Some(Ok(account)) if status::lacks_agent(account))
+            last.at == now && last.refused.is_none() && reports_old_agent(answers, machine)
         };
         if attempts.iter().any(has_just_got_it) {
             restarting.put(Arc::new(message.clone()), now);
@@ -179,9 +176,7 @@ impl<K: Resource<DynamicType = ()> + Sync> Driver<'_, K> {
     ) -> Duration {
         let known = &self.memory.refusing_agent;
         let mut refused = attempts.iter().filter(|(_, last)| last.refused.is_some());
-        let refusing = refused.find(|(machine, _)| {
-            matches!(answers.agents.get(*machine), Some(Ok(account)) if status::lacks_agent(account))
-        });
+        let refusing = refused.find(|(machine, _)| reports_old_agent(answers, machine));
         match refusing.map(|(machine, _)| (machine.clone(), self.object.meta().generation)) {
             None => known.forget(),
             Some(same) if known.get(now, Duration::MAX).as_deref() == Some(&same) => {}
@@ -206,6 +201,10 @@ impl<K: Resource<DynamicType = ()> + Sync> Driver<'_, K> {
         self.memory.attempts.put(Arc::new(attempts.clone()), now);
         attempts
     }
+}
+
+fn reports_old_agent(answers: &MachineAnswers, machine: &NodeName) -> bool {
+    matches!(answers.agents.get(machine), Some(Ok(account)) if status::lacks_agent(account))
 }
 
 impl MachineMemory {
