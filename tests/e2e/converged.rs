@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
+use jiff::Timestamp;
 use seedbed::crd::ControlPlane;
 use serde_json::Value;
 use testbed::machine::Machine;
@@ -39,6 +40,7 @@ pub fn check_no_writes(
 ) -> Result<Replica> {
     let watch = Watch::begin::<ControlPlane>(cluster.stage)?;
     let seed = cluster.seed_writes()?.len();
+    let began = Timestamp::now();
     let workload = cluster.workload_requests(machines)?;
     ensure!(
         workload.iter().any(Request::changes),
@@ -75,11 +77,13 @@ pub fn check_no_writes(
         requests.len() > workload.len(),
         "the workload cluster was not even read"
     );
-    let count = |requests: &[Request]| requests.iter().filter(|r| r.changes()).count();
+    let written: Vec<&Request> = requests
+        .iter()
+        .filter(|request| request.changes() && request.answered > began)
+        .collect();
     ensure!(
-        count(&requests) == count(&workload),
-        "written in the workload cluster: {:#?}",
-        requests.iter().filter(|r| r.changes()).collect::<Vec<_>>()
+        written.is_empty(),
+        "written in the workload cluster: {written:#?}"
     );
     tell(
         &cluster.name,

@@ -28,6 +28,7 @@ pub struct Request {
     pub namespace: String,
     /// Empty when the server chose it, or for a list.
     pub name: String,
+    pub is_dry_run: bool,
     /// HTTP status of the answer.
     pub code: u16,
     pub received: Timestamp,
@@ -66,7 +67,9 @@ impl Request {
     pub fn changes(&self) -> bool {
         let writes = ["create", "update", "patch", "delete", "deletecollection"];
         let apart = ["authorization.k8s.io", "coordination.k8s.io"];
-        writes.contains(&self.verb.as_str()) && !apart.contains(&self.group.as_str())
+        writes.contains(&self.verb.as_str())
+            && !self.is_dry_run
+            && !apart.contains(&self.group.as_str())
     }
 }
 
@@ -76,6 +79,8 @@ impl Request {
 struct Event {
     stage: String,
     verb: String,
+    #[serde(rename = "requestURI")]
+    request_uri: String,
     user: User,
     #[serde(default)]
     user_agent: String,
@@ -127,6 +132,7 @@ impl Event {
             resource: format!("{}{slash}{}", object.resource, object.subresource),
             namespace: object.namespace,
             name: object.name,
+            is_dry_run: self.request_uri.contains("dryRun=All"),
             code: self.response_status.map_or(0, |status| status.code),
             received: self.request_received_timestamp,
             answered: self.stage_timestamp,

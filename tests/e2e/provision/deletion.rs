@@ -26,8 +26,14 @@ pub fn objects(stage: &MachineStage) -> Result<Vec<String>> {
 /// Container ID and restart count of each static pod.
 fn static_pods(cluster: &Cluster<'_>, machines: &[Arc<Machine>]) -> Result<Vec<String>> {
     let get = ["-n", "kube-system", "pods", "-l", "tier=control-plane"];
-    let pods = cluster.list_at(&machines[0], &get)?;
-    ensure!(pods.len() == 12, "{} static pods", pods.len());
+    // A kubelet that could not create a mirror pod while its API server started tries again after about a minute.
+    let pods = block_until("all mirror pods", SEED_LIMIT, || {
+        let pods = cluster.list_at(&machines[0], &get)?;
+        let is_ready = |pod: &&Value| condition_of(pod, "Ready") == Some("True");
+        let ready = pods.iter().filter(is_ready).count();
+        ensure!(ready == 12, "{ready} of 12 are ready");
+        Ok(pods)
+    })?;
     let mut running: Vec<String> = pods
         .iter()
         .map(|pod| {

@@ -27,7 +27,14 @@ fn more_machines(count: u8) -> Edit {
         .and(edits::short_loss_timeout())
         .modify_spec(move |spec| {
             let machines = items(&mut spec["machines"]);
-            machines.extend((1..=count).skip(machines.len()).map(entry));
+            for machine in (1..=count).map(entry) {
+                if machines
+                    .iter()
+                    .all(|listed| listed["name"] != machine["name"])
+                {
+                    machines.push(machine);
+                }
+            }
         })
 }
 
@@ -89,8 +96,19 @@ pub fn lost_machine(cluster: &Cluster) -> Result<()> {
         // It comes back with its old disk, and must not join again.
         lost.boot()?;
         lost.wait_booted(MACHINES_LIMIT)?;
-        wait_voters(cluster, 3).map(drop)
+        wait_voters(cluster, 3)?;
+        // Its Node, and with it the StatefulSet's pod, stays until then.
+        lost.power_off()?;
+        cluster.edit(&without_machine("cp-2"))
     })
+}
+
+fn without_machine(name: &'static str) -> Edit {
+    Edit::of(Base::Demo)
+        .after(more_machines(4))
+        .modify_spec(move |spec| {
+            items(&mut spec["machines"]).retain(|machine| machine["name"] != name);
+        })
 }
 
 pub fn released_leader(cluster: &Cluster) -> Result<()> {
@@ -162,4 +180,4 @@ pub fn five_and_back(cluster: &Cluster) -> Result<()> {
     })
 }
 
-validate![more_machines(5)];
+validate![more_machines(5), without_machine("cp-2")];
