@@ -1,17 +1,17 @@
 //! The manual's recipe for Cilium without kube-proxy, with a worker and an application.
 
+use std::thread;
 use std::time::Duration;
-use std::{fs, thread};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use serde_json::{Value, json};
-use testbed::checkout;
 use testbed::wait::block_until;
 
 use crate::cilium;
 use crate::endpoints::{node_local, virtual_ip_ends, worker_reaches_the_api};
 use crate::journey::Journey;
 use crate::manifest::{Base, Edit};
+use crate::manual;
 use crate::site::{CONTROL_PLANE, Site, Steps, UP, UP_AGREED, on_servers};
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads::{
@@ -40,20 +40,14 @@ fn journey() {
 
 fn found(site: &Site) -> Result<()> {
     testbed::cilium::install(&site.servers)?;
-    let manual = fs::read_to_string(checkout().join("docs/networking.md"))?;
-    let mut blocks = manual
-        .split("```sh\n")
-        .filter_map(|it| it.split_once("```"));
-    let (recipe, _) = blocks
-        .find(|(commands, _)| commands.starts_with("helm template cilium"))
-        .context("the manual has no recipe")?;
-    let recipe = recipe
+    let recipe = manual::CILIUM
+        .block()?
         .replace(
             "cilium --repo https://helm.cilium.io",
             "./cilium -f testbed.yaml",
         )
         .replace("--cni", "--worker ubuntu@10.0.0.14 --cni");
-    site.run(&format!("set -e; {recipe} fit-to-testbed cluster.yaml"))?;
+    site.run(&format!("set -e; {recipe}\nfit-to-testbed cluster.yaml"))?;
     site.change(&without_kube_proxy())?;
     tell("cilium", &site.run(UP)?);
     site.refuses(

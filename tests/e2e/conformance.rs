@@ -8,7 +8,8 @@ use testbed::wait::block_until;
 
 use crate::conformance;
 use crate::journey::Journey;
-use crate::site::{Site, Steps, commands_of_the_readme, on_servers};
+use crate::manual::commands_of_the_readme;
+use crate::site::{Site, Steps, on_servers};
 use crate::stage::{MACHINES_LIMIT, tell};
 
 const STEPS: Steps = steps![conformance::serial, conformance::parallel];

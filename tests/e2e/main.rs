@@ -20,6 +20,8 @@ mod agent_files;
 mod audit;
 #[path = "../support/kstatus.rs"]
 mod kstatus;
+#[path = "../support/markdown.rs"]
+mod markdown;
 #[path = "../support/minimal.rs"]
 mod minimal;
 #[path = "../support/status_rules.rs"]
@@ -52,6 +54,7 @@ mod kubelet;
 mod layouts;
 mod leaving;
 mod main_job;
+mod manual;
 mod membership;
 mod minor_releases;
 mod next_release;

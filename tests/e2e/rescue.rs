@@ -8,6 +8,7 @@ use testbed::checkout;
 use testbed::machine::Machine;
 use testbed::wait::block_until;
 
+use crate::manual::commands_of_the_rescue;
 use crate::operate::metrics;
 use crate::site::{Site, json_in};
 use crate::stage::{MACHINES_LIMIT, tell};
@@ -16,7 +17,7 @@ use crate::workloads::application_works;
 const ADVISED: &str = "seedbed restore -f cluster.yaml";
 
 pub fn lost_quorum(site: &Site) -> Result<()> {
-    let [status, restore] = commands_of_the_manual()?;
+    let [status, restore] = commands_of_the_rescue()?;
     let restore = format!("{restore} --yes");
     replace_a_member(site)?;
     site.run("kubectl create configmap acknowledged")?;
@@ -74,23 +75,6 @@ pub fn lost_quorum(site: &Site) -> Result<()> {
     turn_on_together(&site.servers.servers[..2])?;
     is_whole(site, &status)?;
     metrics::are_served(site)
-}
-
-/// The first two commands in `docs/disaster-recovery.md`.
-pub fn commands_of_the_manual() -> Result<[String; 2]> {
-    let page = fs::read_to_string(checkout().join("docs/disaster-recovery.md"))?;
-    let mut blocks = page.split("```").skip(1).step_by(2);
-    let block = blocks.find(|block| block.starts_with("sh\n"));
-    let block = block.context("no commands")?;
-    let lines = block
-        .lines()
-        .skip(1)
-        .filter_map(|line| Some(line.split('#').next()?.trim().to_owned()));
-    lines
-        .collect::<Vec<_>>()
-        .try_into()
-        .ok()
-        .context("not two commands")
 }
 
 /// Checks that a `status` command fails, the reason of its first finding, and what that advises: a command, or else a sentence.

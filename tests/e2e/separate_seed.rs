@@ -1,10 +1,8 @@
 //! A seed on one of the plain servers, for clusters on the others.
 
-use std::fs;
+use anyhow::Result;
 
-use anyhow::{Context, Result};
-use testbed::checkout;
-
+use crate::manual;
 use crate::site::{KUBECONFIG, Site};
 
 /// Makes a seed of one server, which kubectl reaches from then on.
@@ -40,13 +38,7 @@ pub fn create_ssh_secret(site: &Site) -> Result<()> {
 /// Installs the delivery in a seed from `up`, as the manual says. No registry has its image.
 pub fn add_the_delivery(site: &Site) -> Result<()> {
     create_ssh_secret(site)?;
-    let manual = fs::read_to_string(checkout().join("docs/delivery.md"))?;
-    let install = manual
-        .split("```sh\n")
-        .find(|block| block.starts_with("helm template"));
-    let install = install
-        .and_then(|block| block.split("```").next())
-        .context("no helm template")?;
+    let install = manual::ADD_DELIVERY.block()?;
     site.run(&format!(
         "set -eo pipefail\n{}",
         install.replace("prod.seedbed", "seed.seedbed")

@@ -16,7 +16,7 @@ use testbed::machine::Machine;
 use testbed::servers::Servers;
 use testbed::stage::check_up_to_date;
 use testbed::wait::{Hopeless, block_until};
-use testbed::{StateDir, checkout, netns, progress};
+use testbed::{StateDir, netns, progress};
 
 use crate::journey::Step;
 use crate::manifest::{Edit, Manifest};
@@ -59,17 +59,6 @@ pub fn on_servers(
         sick: Mutex::default(),
     };
     test(&site).map_err(|error| anyhow!("{error:#}\n{}", site.report()))
-}
-
-/// The two lines that the README begins with.
-pub fn commands_of_the_readme() -> Result<[String; 2]> {
-    let readme = fs::read_to_string(checkout().join("README.md"))?;
-    let line = |start| readme.lines().find(|line| line.starts_with(start));
-    let [init, up] = ["seedbed init ", "seedbed up "].map(|start| line(start).map(str::to_owned));
-    Ok([
-        init.context("no seedbed init")?,
-        up.context("no seedbed up")?,
-    ])
 }
 
 /// The JSON that a command has printed. Notes on standard error come first.

@@ -3,12 +3,12 @@
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use testbed::checkout;
 use testbed::s3::S3;
 use testbed::wait::block_until;
 
 use crate::edits;
-use crate::site::{Site, commands_of_the_readme, on_servers};
+use crate::manual::{self, Excerpt, commands_of_the_readme};
+use crate::site::{Site, on_servers};
 use crate::stage::{MACHINES_LIMIT, tell};
 
 const STATUS: &str = "seedbed status prod -n clusters";
@@ -80,21 +80,19 @@ struct Manual {
 impl Manual {
     fn for_seed_on(number: u8) -> Result<Self> {
         let server = format!("server-{number}");
-        let page = fs::read_to_string(checkout().join("docs/moving.md"))?
-            .replace("10.0.0.14", &format!("10.0.0.1{number}"))
-            .replace("server-4", &server);
-        let (_, section) = page
-            .split_once("## A cluster that manages itself")
-            .context("no such section")?;
-        let mut blocks = section.split("```").filter_map(|it| it.strip_prefix("sh"));
-        let mut next = || anyhow::Ok(blocks.next().context("too few blocks")?.trim().to_owned());
+        let read = |excerpt: Excerpt| {
+            let block = excerpt.block()?;
+            let block = block.replace("10.0.0.14", &format!("10.0.0.1{number}"));
+            anyhow::Ok(block.replace("server-4", &server))
+        };
         Ok(Self {
+            make_seed: read(manual::MAKE_TEMPORARY_SEED)?
+                .replace("seedbed up", "fit-to-testbed rescue.yaml; seedbed up"),
+            from_backup: read(manual::RESCUE_FROM_BACKUP)?,
+            from_survivor: read(manual::RESCUE_FROM_SURVIVOR)?,
+            give_back: read(manual::GIVE_CLUSTER_BACK)?,
+            erase: read(manual::ERASE_TEMPORARY_SEED)?,
             server,
-            make_seed: next()?.replace("seedbed up", "fit-to-testbed rescue.yaml; seedbed up"),
-            from_backup: next()?,
-            from_survivor: next()?,
-            give_back: next()?,
-            erase: next()?,
         })
     }
 

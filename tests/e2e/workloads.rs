@@ -8,8 +8,9 @@ use testbed::application::Since;
 use testbed::wait::block_until;
 
 use crate::manifest::Edit;
+use crate::manual::commands_of_the_readme;
 use crate::outcome::RECOVERY_LIMIT;
-use crate::site::{Site, commands_of_the_readme};
+use crate::site::Site;
 use crate::stage::{SEED_LIMIT, tell};
 
 /// The README's first command, with a worker.

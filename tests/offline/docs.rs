@@ -64,23 +64,12 @@ fn quoted(text: &str) -> Vec<String> {
         .collect()
 }
 
-/// The code blocks of one language, without the indentation that they have in lists.
+/// The code blocks of one language.
 fn blocks(text: &str, language: &str) -> Vec<String> {
-    let mut found = Vec::new();
-    let mut lines = text.lines();
-    while let Some(line) = lines.next() {
-        let Some((indent, tag)) = line.split_once("```") else {
-            continue;
-        };
-        let inside = lines.by_ref().take_while(|line| line.trim() != "```");
-        let inside: Vec<&str> = inside
-            .map(|line| line.strip_prefix(indent).unwrap_or(line))
-            .collect();
-        if tag == language {
-            found.push(inside.join("\n") + "\n");
-        }
-    }
-    found
+    let all = crate::markdown::code_blocks(text).into_iter();
+    all.filter(|block| block.language == language)
+        .map(|block| block.text)
+        .collect()
 }
 
 /// Lines of `sh` blocks and prompts of `console` blocks, with continuations joined and without comments.

@@ -16,6 +16,8 @@ mod contents;
 mod golden;
 #[path = "../support/kstatus.rs"]
 mod kstatus;
+#[path = "../support/markdown.rs"]
+mod markdown;
 #[path = "../support/minimal.rs"]
 mod minimal;
 #[path = "../support/status_rules.rs"]

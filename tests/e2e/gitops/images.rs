@@ -1,14 +1,13 @@
 //! The two images of the Dockerfile, built as the quickstart says, and a registry that only the seed and the laptop can find.
 
-use std::fs;
 use std::net::Ipv4Addr;
 
 use anyhow::{Result, ensure};
 use testbed::buildah::Buildah;
-use testbed::checkout;
 use testbed::registry::Registry;
 
 use super::SEED;
+use crate::manual;
 use crate::site::Site;
 
 /// The jump host's address among the servers.
@@ -23,9 +22,8 @@ impl Images {
     /// Runs the quickstart's `docker build` commands with buildah.
     pub fn build() -> Result<Self> {
         let buildah = Buildah::with_base_images()?;
-        let page = fs::read_to_string(checkout().join("docs/quickstart.md"))?;
         let mut pushed = Vec::new();
-        for line in page.lines() {
+        for line in manual::BUILD_IMAGES.block()?.lines() {
             match Vec::from_iter(line.split_whitespace()).as_slice() {
                 ["docker", "build", arguments @ ..] => buildah.build(arguments)?,
                 ["docker", "push", image] => pushed.push((*image).to_owned()),

@@ -1,17 +1,17 @@
 //! `docs/quickstart.md`.
 
-use std::fs;
 use std::time::Instant;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use serde_json::{Value, json};
-use testbed::checkout;
 
 use super::commits::backup_after;
 use super::repository::awaits;
 use crate::edits;
 use crate::leaving::cluster::Cluster;
 use crate::manifest::Manifest;
+use crate::manual::{self, Excerpt};
+use crate::markdown::CodeBlock;
 use crate::separate_seed::empty_the_seed;
 use crate::site::{CONTROL_PLANE, Site};
 use crate::stage::tell;
@@ -19,36 +19,14 @@ use crate::stage::tell;
 const IMAGE: &str = concat!("registry.example.net/seedbed:", env!("CARGO_PKG_VERSION"));
 const KUBECTL: &str = "kubectl --kubeconfig prod.kubeconfig";
 
-struct Block {
-    language: String,
-    text: String,
-}
-
-/// The blocks of a page of the manual that begin at the margin.
-fn blocks(page: &str) -> Result<Vec<Block>> {
-    let page = fs::read_to_string(checkout().join(format!("docs/{page}.md")))?;
-    let fenced = page.split("\n```").skip(1).step_by(2);
-    let block = |fenced: &str| {
-        let (language, text) = fenced.split_once('\n').context("an empty block")?;
-        Ok(Block {
-            language: language.to_owned(),
-            text: text.to_owned(),
-        })
-    };
-    fenced.map(block).collect()
-}
-
-/// Runs the block of a page that has these words, and answers a question with the cluster's name.
-fn run_block(site: &Site, page: &str, words: &str) -> Result<()> {
-    let mut all = blocks(page)?.into_iter();
-    let block = all.find(|block| block.text.contains(words));
-    let block = block.with_context(|| format!("{page}.md has no block with {words}"))?;
-    let script = format!("set -e; echo prod | (\n{}\n)", block.text);
-    tell(page, &site.run(&script)?);
+/// Answers a question with the cluster's name.
+fn run_block(site: &Site, excerpt: &Excerpt) -> Result<()> {
+    let script = format!("set -e; echo prod | (\n{}\n)", excerpt.block()?);
+    tell("quickstart", &site.run(&script)?);
     Ok(())
 }
 
-/// Runs each block of the page but the indented one, from which the registry has its images.
+/// Runs each block of the page but the one that builds the images, which the registry has already.
 pub fn as_written(cluster: &Cluster<'_>) -> Result<()> {
     let site = cluster.site;
     empty_the_seed(site)?;
@@ -59,11 +37,14 @@ pub fn as_written(cluster: &Cluster<'_>) -> Result<()> {
          systemctl restart systemd-resolved && ln -sf ../run/systemd/resolve/stub-resolv.conf /etc/resolv.conf",
     )?;
 
-    for Block { language, text } in blocks("quickstart")? {
+    let builds = manual::BUILD_IMAGES.block()?;
+    let mut blocks = manual::blocks_of("docs/quickstart.md")?;
+    blocks.retain(|block| !block.text.contains(&builds));
+    for CodeBlock { language, text } in blocks {
         let began = Instant::now();
         let output = match language.as_str() {
             "yaml" => site.run(&format!(
-                "cat >prod.yaml <<'END'\n{text}\nEND\nfit-to-testbed prod.yaml"
+                "cat >prod.yaml <<'END'\n{text}END\nfit-to-testbed prod.yaml"
             ))?,
             _ => site.run(&format!("set -e\n{text}"))?,
         };
@@ -109,11 +90,8 @@ pub fn as_written(cluster: &Cluster<'_>) -> Result<()> {
 fn prepare_for_more_servers(site: &Site) -> Result<()> {
     site.run("cp prod.yaml cluster.yaml")?;
     site.change(&edits::short_loss_timeout())?;
-    let block = blocks("delivery")?
-        .into_iter()
-        .find(|block| block.text.contains("$ ssh-keyscan 10.0.0.14"));
-    let commands = block.context("the manual adds no host key")?.text;
-    let commands = commands
+    let commands = manual::ADD_HOST_KEY
+        .block()?
         .replace("$ ", "")
         .replace("10.0.0.14", "10.0.0.{14,15,16}");
     site.run(&format!(
@@ -140,8 +118,8 @@ pub fn lost_seed(cluster: &Cluster<'_>) -> Result<()> {
          rm -rf .config/seedbed",
     )?;
 
-    run_block(site, "quickstart", "helm install")?;
-    run_block(site, "moving", "--identity clusters-key")?;
+    run_block(site, &manual::INSTALL_OPERATOR)?;
+    run_block(site, &manual::MOVE_QUICKSTART)?;
     let is_healthy = |found: &Value| (found["status"]["health"] == "Healthy").then_some(());
     awaits(site, CONTROL_PLANE, "a healthy cluster", is_healthy)?;
     ensure!(site.run(fingerprint)? == keys, "the keys have changed");

@@ -13,6 +13,7 @@ use testbed::wait::block_until;
 use super::images::REGISTRY;
 use crate::edits;
 use crate::manifest::{Edit, Manifest};
+use crate::manual;
 use crate::outcome::Observed;
 use crate::separate_seed::create_ssh_secret;
 use crate::site::{KUBECONFIG, Site};
@@ -68,10 +69,7 @@ impl<'a> Repository<'a> {
     /// Follows the example's README in an empty seed, for the cluster `staging`.
     pub fn follow_the_readme(&self) -> Result<()> {
         let site = self.site;
-        let readme = fs::read_to_string(self.flux.file("README.md"))?;
-        let mut quoted = readme.split('`');
-        let push = quoted.find(|text| text.starts_with("helm package"));
-        site.run(push.context("the README pushes no chart")?)?;
+        site.run(&manual::PUSH_CHART.block()?)?;
         site.run(
             "kubectl create namespace seedbed-system &&
              kubectl -n seedbed-system create secret generic registry-ca --from-file=ca.crt=/usr/local/share/ca-certificates/testbed.crt",

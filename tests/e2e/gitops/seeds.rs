@@ -8,6 +8,7 @@ use testbed::stage::condition_of;
 
 use super::repository::{CONTROL_PLANE, Repository};
 use crate::manifest::{Base, Edit, Manifest};
+use crate::manual;
 use crate::separate_seed::empty_the_seed;
 
 /// Flux first manages the seed's own manifest. Then the seed is emptied, and the example's HelmRelease brings the operator.
@@ -86,13 +87,7 @@ pub fn rebuilt_and_restored_seed(repository: &Repository<'_>) -> Result<()> {
     site.run("kubectl create -f backup.json")?;
     suspend(repository, false)?;
     repository.finds(CONTROL_PLANE, "Stalled", "seedbed.dev/reclaim")?;
-    let manual = fs::read_to_string(testbed::checkout().join("docs/moving.md"))?;
-    site.run(
-        manual
-            .lines()
-            .find(|line| line.contains("annotate seedbed"))
-            .unwrap(),
-    )?;
+    site.run(&manual::RECLAIM.block()?)?;
     repository.awaits(CONTROL_PLANE, "the cluster", |found| {
         (condition_of(found, "Ready") == Some("True")).then_some(())
     })?;

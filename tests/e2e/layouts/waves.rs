@@ -12,6 +12,7 @@ use testbed::wait::block_until;
 use crate::cluster::Cluster;
 use crate::edits;
 use crate::manifest::{Base, Edit, items};
+use crate::manual;
 use crate::membership::entry;
 use crate::renewal::bring_up;
 use crate::reprovision::{wait_failed, wait_idle};
@@ -127,13 +128,7 @@ pub fn sound_change(follower: &Cluster) -> Result<()> {
 /// With the manual's objects, and so with no other right than theirs.
 pub fn argo_cd(cluster: &Cluster) -> Result<()> {
     let stage = cluster.stage;
-    let manual = std::fs::read_to_string(testbed::checkout().join("docs/gitops.md"))?;
-    let mut blocks = manual
-        .split("```yaml\n")
-        .filter_map(|rest| Some(rest.split_once("```")?.0));
-    let block = blocks
-        .find(|block| block.contains("format: ArgoCD"))
-        .context("the manual has no example")?;
+    let block = manual::ARGO_CD_CREDENTIAL.block()?;
     stage.kubectl(&["create", "namespace", "argocd"])?;
     for object in serde_saphyr::from_multiple::<Value>(
         &block.replace("clusters/prod", "clusters/production"),

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use testbed::progress::say;
 
 use crate::manifest::{Base, Edit};
-use crate::site::incidents::blocks_of;
+use crate::manual;
 use crate::site::{CONTROL_PLANE, Site};
 use crate::workloads::without_failed_calls;
 
@@ -82,9 +82,9 @@ pub fn roll_out(site: &Site, block: &str) -> Result<()> {
 
 pub fn issuer_recipe(site: &Site) -> Result<()> {
     let old = site.run("kubectl create token default")?;
-    let blocks = blocks_of("access.md", "A new issuer of tokens")?;
     without_failed_calls(site, || {
-        blocks.iter().try_for_each(|block| roll_out(site, block))
+        roll_out(site, &manual::ISSUER_LAST.block()?)?;
+        roll_out(site, &manual::ISSUER_FIRST.block()?)
     })?;
     let claims =
         site.run("kubectl create token default | cut -d. -f2 | tr _- /+ | base64 -d; true")?;

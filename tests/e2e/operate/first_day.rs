@@ -9,7 +9,8 @@ use anyhow::{Context, Result, ensure};
 use testbed::wait::block_until;
 
 use crate::manifest::Manifest;
-use crate::site::{CONTROL_PLANE, Site, UP, commands_of_the_readme};
+use crate::manual::commands_of_the_readme;
+use crate::site::{CONTROL_PLANE, Site, UP};
 use crate::stage::{MACHINES_LIMIT, tell};
 use crate::workloads::{init_with_a_worker, start_application};
 

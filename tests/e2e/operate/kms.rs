@@ -14,8 +14,8 @@ use tokio::runtime::Runtime;
 
 use super::effects::{is_rolled_back, roll_out};
 use crate::manifest::{Base, Edit, append};
+use crate::manual;
 use crate::site::Site;
-use crate::site::incidents::blocks_of;
 use crate::workloads::without_failed_calls;
 
 pub fn forgotten_secrets(site: &Site) -> Result<()> {
@@ -42,15 +42,12 @@ pub fn kms_recipe(site: &Site) -> Result<()> {
     site.run("kubectl create secret generic before-kms --from-literal=key=readable")?;
     // The cluster needs them from now on.
     Box::leak(Box::new(start_plugins(site)?));
-    let blocks = blocks_of("rotation.md", "Moving to KMS")?;
-    let [prepare, first, rewrite] = &blocks[..] else {
-        anyhow::bail!("the recipe has other blocks");
-    };
+    let first = manual::KMS_FIRST_ROLLOUT.block()?;
     without_failed_calls(site, || {
-        site.run(prepare)?;
-        roll_out(site, first)?;
+        site.run(&manual::KMS_CONFIGURATIONS.block()?)?;
+        roll_out(site, &first)?;
         roll_out(site, &first.replace("step-1", "step-2"))?;
-        site.run(rewrite)?;
+        site.run(&manual::KMS_REWRITE.block()?)?;
         roll_out(site, &first.replace("step-1", "step-3"))
     })?;
     site.on(1, "! grep secretbox /etc/kubernetes/kube-apiserver/kms.yaml && grep -aq k8s:enc:kms:v2 /var/lib/etcd/member/snap/db")?;

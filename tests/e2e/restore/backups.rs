@@ -4,7 +4,8 @@ use anyhow::{Result, ensure};
 use testbed::machine::Machine;
 
 use crate::endpoints::other_servers;
-use crate::rescue::{commands_of_the_manual, interrupted, is_whole, with_only_ssh};
+use crate::manual::commands_of_the_rescue;
+use crate::rescue::{interrupted, is_whole, with_only_ssh};
 use crate::site::Site;
 use crate::stage::tell;
 
@@ -12,7 +13,7 @@ const BACKUPS: &str = "/var/lib/seedbed/agent/backups";
 
 /// Deleted data comes back although the first server's copy has rotted, and the state directory is gone.
 pub fn damaged_backup(site: &Site) -> Result<()> {
-    let [status, restore] = commands_of_the_manual()?;
+    let [status, restore] = commands_of_the_rescue()?;
     let newest = site.run(
         "kubectl create configmap saved >/dev/null && seedbed backup now 2>/dev/null | cut -d' ' -f2",
     )?;
@@ -37,7 +38,7 @@ pub fn damaged_backup(site: &Site) -> Result<()> {
 
 /// Three new servers get the backup from the laptop. The worker stays.
 pub fn all_servers_lost(site: &Site) -> Result<()> {
-    let [status, restore] = commands_of_the_manual()?;
+    let [status, restore] = commands_of_the_rescue()?;
     site.run("kubectl create configmap offsite")?;
     with_only_ssh(site, || {
         site.run("seedbed backup now -f cluster.yaml --output offsite")

@@ -11,13 +11,14 @@ use seedbed::pki::issue::extend;
 use seedbed::pki::{KeyPair, certificates_in_der, is_issued_by};
 use testbed::machine::Machine;
 
-use crate::rescue::{commands_of_the_manual, interrupted, is_whole, with_only_ssh};
+use crate::manual::commands_of_the_rescue;
+use crate::rescue::{interrupted, is_whole, with_only_ssh};
 use crate::site::{Site, UP};
 use crate::stage::MACHINES_LIMIT;
 
 /// All of them expire while the cluster is off. `restore -f` renews them, and leaves etcd as it is.
 pub fn expired_certificates(site: &Site) -> Result<()> {
-    let [status, restore] = commands_of_the_manual()?;
+    let [status, restore] = commands_of_the_rescue()?;
     let id =
         "kubectl -n clusters get etcdclusters.seedbed.dev prod -o jsonpath={.status.clusterID}";
     let (before, servers) = (site.run(id)?, &site.servers.servers[..4]);

@@ -1,11 +1,9 @@
 //! What steps need to break something on the README's cluster, and to follow the advice of `seedbed status`.
 
-use std::fs;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
-use testbed::checkout;
 use testbed::progress::say;
 use testbed::wait::block_until;
 
@@ -152,19 +150,6 @@ impl Site<'_> {
             r#"kubectl -n clusters get {CONTROL_PLANE} -o 'jsonpath={{.status.conditions[?(@.type=="{name}")].status}}'"#
         ))
     }
-}
-
-/// The code blocks of one section of the manual.
-pub fn blocks_of(page: &str, heading: &str) -> Result<Vec<String>> {
-    let page = fs::read_to_string(checkout().join("docs").join(page))?;
-    let (_, section) = page
-        .split_once(&format!("# {heading}\n"))
-        .context("no such section")?;
-    let section = section.split("\n##").next().unwrap_or_default();
-    let blocks = section.split("\n```").skip(1).step_by(2);
-    Ok(blocks
-        .filter_map(|block| Some(block.split_once('\n')?.1.to_owned()))
-        .collect())
 }
 
 /// Waits until `look` succeeds, and says how long that took.
