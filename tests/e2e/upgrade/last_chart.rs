@@ -76,7 +76,7 @@ fn upgrade(site: &Site) -> Result<()> {
         ),
     )?;
     tell("upgrade", &output);
-    wait_for_new_agents(|script| in_seed(site, script))
+    wait_for_new_agents(site, |script| in_seed(site, script))
 }
 
 pub fn observed<'a>(site: &'a Site) -> Observed<'a> {

@@ -59,11 +59,11 @@ fn found(site: &Site) -> Result<()> {
 }
 
 fn has_new_agents(site: &Site) -> Result<()> {
-    wait_for_new_agents(|script| site.run(script))
+    wait_for_new_agents(site, |script| site.run(script))
 }
 
-/// Waits for four agents of today's version, and for what needs no restart: the filter for Flannel, and backups.
-pub fn wait_for_new_agents(in_seed: impl Fn(&str) -> Result<String>) -> Result<()> {
+/// Waits for four agents of today's build, and for what needs no restart: the filter for Flannel, and backups.
+pub fn wait_for_new_agents(site: &Site, in_seed: impl Fn(&str) -> Result<String>) -> Result<()> {
     block_until("today's agents", 2 * MACHINES_LIMIT, || {
         let versions = in_seed(
             "kubectl -n clusters get controlplanes.seedbed.dev,nodepools.seedbed.dev -o jsonpath={..agent.version}",
@@ -71,6 +71,15 @@ pub fn wait_for_new_agents(in_seed: impl Fn(&str) -> Result<String>) -> Result<(
         ensure!(
             versions == [env!("CARGO_PKG_VERSION"); 4].join(" "),
             "{versions}"
+        );
+        // Between releases, both builds have the same version.
+        let image = in_seed(
+            "kubectl -n seedbed-system get deployment seedbed -o jsonpath={.spec.template.spec.containers[0].image}",
+        )?;
+        let running = site.run("kubectl -n kube-system get pods -l component=seedbed-agent -o jsonpath={.items[*].spec.containers[0].image}")?;
+        ensure!(
+            running == [image.as_str(); 4].join(" "),
+            "{running}, not {image}"
         );
         let control_plane = control_plane(&in_seed)?;
         is_true(&control_plane, "FirewallApplied")?;
