@@ -128,7 +128,7 @@ pub fn selectors(rule: &Value) -> Vec<(&str, Vec<&str>)> {
 /// A rule returns data only while something is wrong. So these are its selectors, with any state in place of the bad one.
 fn rule_selectors() -> Result<Vec<String>> {
     let any_state = |matcher: &str| {
-        let mut states = ["status", "reason", "phase"].into_iter();
+        let mut states = ["status", "reason", "phase", "severity"].into_iter();
         let state = states.find(|state| matcher.starts_with(state));
         state.map_or(matcher.to_owned(), |state| format!("{state}!=''"))
     };
