@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
+use serde_json::Value;
 use testbed::machine::Machine;
 use testbed::prometheus::Prometheus;
 use testbed::stage::NAMESPACE;
@@ -10,6 +11,9 @@ use testbed::wait::block_until;
 
 use crate::cluster::Cluster;
 use crate::stage::{MACHINES_LIMIT, tell};
+
+/// The most series of a cluster beside those of its conditions and findings.
+const FIXED_SERIES: usize = 20;
 
 fn labels(cluster: &Cluster<'_>) -> String {
     format!("namespace='{NAMESPACE}',name='{}'", cluster.name)
@@ -59,9 +63,23 @@ pub fn tell_of_a_dead_machine(
             "{size} of {quota}"
         );
         let series = prometheus.query(&format!("{{__name__=~'seedbed_.*',{labels}}}"))?;
-        ensure!(series.len() <= 40, "{series:?}");
+        let most = FIXED_SERIES + conditions_and_findings(cluster)?;
+        ensure!(
+            series.len() <= most,
+            "{} of {most}: {series:?}",
+            series.len()
+        );
         Ok(())
     })?;
     tell(&cluster.name, &format!("alerts took {:?}", began.elapsed()));
     Ok(())
+}
+
+/// Each has one series.
+fn conditions_and_findings(cluster: &Cluster<'_>) -> Result<usize> {
+    let statuses = [cluster.status()?, cluster.etcd_status()?];
+    let lists = statuses
+        .iter()
+        .flat_map(|status| [&status["conditions"], &status["findings"]]);
+    Ok(lists.filter_map(Value::as_array).map(Vec::len).sum())
 }
