@@ -11,6 +11,7 @@ use crate::reprovision::wait_failed;
 /// Images that no registry has.
 const MISSING: &str = "registry.k8s.io/kube-scheduler:missing";
 const DELETED: &str = "registry.k8s.io/kube-scheduler:deleted";
+const REFUSED: &str = "registry.k8s.io/kube-scheduler:refused";
 /// A holder of the scheduler's Lease that does not exist.
 const NOBODY: &str = "nobody";
 
@@ -119,10 +120,13 @@ pub fn webhook_refuses(trial: &mut Trial<'_>) -> Result<()> {
         "metadata": {"name": NAME},
         "webhooks": [webhook],
     }]))?;
-    trial.change()?;
-    trial.wait_for("Rolling", &[NAME])?;
-    trial.is_in("Rolling", &["pulling images"])?;
-    let changed = trial.changed()?;
+    // An image that a static pod runs already is not pulled.
+    for machine in &trial.machines {
+        machine.tag_image(&image_of("kube-scheduler")?, REFUSED)?;
+    }
+    set_image(trial, REFUSED)?;
+    trial.wait_for("Rolling", &[NAME, "pulling images"])?;
+    let changed = trial.with_text(REFUSED)?;
     ensure!(changed.is_empty(), "{changed:?}");
     let kind = "validatingwebhookconfiguration";
     trial.cluster.kubectl(&["delete", kind, NAME])?;
