@@ -242,6 +242,32 @@ fn a_seed_that_cannot_open_the_newer_backup_says_what_is_lost() {
         assert_eq!(user.plans_restore(source).await["source"], backup);
         user.approves_restore().await;
         assert_eq!(user.mark(), "late");
+        assert!(user.world().seed.get("Secret", "mine").is_some());
+    });
+}
+
+#[test]
+fn the_identity_that_the_command_has_uploaded_leaves_the_seed() {
+    with_seed(identity, async |user| {
+        user.boots().await;
+        let wanted = user.backs_up("wanted").await;
+        let key = std::fs::read_to_string(user.file("IDENTITY")).unwrap();
+        user.script(&[&format!("create Secret prod.identity identity={key}")])
+            .await;
+        let source = json!({"backup": {"name": wanted, "identitySecretName": "prod.identity"}});
+        user.plans_restore(source).await;
+        // As `seedbed restore` writes it. That command listens for signals, which the simulator lacks.
+        let restore = user.world().seed.get("EtcdRestore", "prod").unwrap();
+        let owner = json!({
+            "apiVersion": "seedbed.dev/v1alpha1", "kind": "EtcdRestore", "name": "prod",
+            "uid": restore["metadata"]["uid"], "controller": true,
+        });
+        user.script(&[&format!(
+            "set Secret prod.identity metadata.ownerReferences=[{owner}]"
+        )])
+        .await;
+        user.approves_restore().await;
+        assert!(user.world().seed.get("Secret", "prod.identity").is_none());
     });
 }
 

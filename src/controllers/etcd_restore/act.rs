@@ -120,6 +120,5 @@ pub async fn finish(observed: &Observed<'_>, plan: &RestorePlan, founder: &Resto
         .backup()
         .map(|_| prefixes(Some(&observed.cluster), observed.control_plane.as_ref()));
     let tidied = tidy(&*etcd, &endpoint(&peer_url(&founder.address)), prefixes).await;
-    tidied.map_err(|error| Stop::At(error.to_string()))?;
-    Ok(source::forget_identity(observed).await?)
+    tidied.map_err(|error| Stop::At(error.to_string()))
 }

@@ -9,11 +9,12 @@ use super::observe::{self, Observed};
 use super::plan::{founder, new_ids, token};
 use super::recovery::{self, Restored};
 use super::status::Progress;
-use super::{IDLE, KUBELETS_PENDING, WAITING, act, kubelets};
+use super::{IDLE, KUBELETS_PENDING, WAITING, act, kubelets, source};
 use crate::error::Error;
 
 pub async fn follow(observed: &Observed<'_>, plan: &RestorePlan) -> Result<Progress, Error> {
     act::stop_returned(observed, plan).await;
+    source::forget_identity(observed).await?;
     let status = observed.restore.status.as_ref();
     let mut pause = if observed.machines.is_empty() {
         IDLE

@@ -10,13 +10,13 @@ use seedbed_clients::backup::{
     self, Identities, LATEST, Manifest, Store, identities_in, seed_identity,
 };
 use seedbed_clients::capsule::Capsule;
-use seedbed_clients::kube_ext::owner::is_controlled_by;
 use seedbed_clients::kube_ext::read::get_opt;
 use seedbed_core::bounds::Bound;
 use seedbed_core::crd::{ControlPlane, RestoreMachine, RestorePlan};
 use seedbed_core::domain::KubeVersion;
 use seedbed_core::objects::backup_keys::IDENTITY;
 use seedbed_core::objects::kept::Keyed;
+use seedbed_core::objects::owner::controller_of;
 use seedbed_core::resolve::control_plane::known_version;
 use seedbed_core::versions::etcd_minor;
 use serde_json::json;
@@ -192,10 +192,11 @@ async fn given_identity(observed: &Observed<'_>) -> Result<Option<Secret>, Error
 
 /// Deletes the Secret with the identity, if it was created for this restore.
 pub async fn forget_identity(observed: &Observed<'_>) -> Result<(), Error> {
-    let given = given_identity(observed).await?;
-    if let Some(secret) =
-        given.filter(|secret| is_controlled_by(&secret.metadata, observed.restore))
-    {
+    // `seedbed restore` sets no `blockOwnerDeletion`, which would take another right. Whoever forges this owner loses only the Secret.
+    let uid = observed.restore.uid().unwrap_or_default();
+    let is_for_this_restore =
+        |secret: &Secret| controller_of(&secret.metadata).is_some_and(|owner| owner.uid == uid);
+    if let Some(secret) = given_identity(observed).await?.filter(is_for_this_restore) {
         let api: Api<Secret> = observed.context.api(observed.restore);
         let deleted = api
             .delete(&secret.name_any(), &DeleteParams::default())
