@@ -132,6 +132,20 @@ fn the_pod_check_blames_no_node_that_is_gone() {
     });
 }
 
+/// Kubernetes takes most of a minute to notice, and calls to its probe fail meanwhile.
+#[test]
+fn the_pod_check_blames_no_node_for_a_dead_machine() {
+    with_cluster(async |user| {
+        // Until the pod check runs.
+        user.waits(120).await;
+        PowerCut(4).strike(&mut user.world());
+        for _ in 0..120 {
+            user.waits(1).await;
+            assert_eq!(user.status("ControlPlane", "/nodeFaults"), Value::Null);
+        }
+    });
+}
+
 #[test]
 fn the_advice_leads_from_a_lost_quorum_to_a_restore() {
     with_cluster(async |user| {

@@ -5,7 +5,7 @@ mod pod;
 mod policies;
 mod start;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use futures::future::{join_all, try_join_all};
@@ -25,6 +25,7 @@ use seedbed_core::workload::pod_check::{
 use serde_json::{Value, json};
 
 use self::pod::{CheckPod, State};
+use super::checks::renewal;
 use super::client::{CALL_DEADLINE, patch_params};
 use super::own_objects::keep_object;
 use super::pages::{has_objects_where, pages};
@@ -37,6 +38,8 @@ impl Foreign for Event {}
 const AT_ONCE: usize = 32;
 /// How long a pod may take to start, and how long a Node's network may take once the Node is Ready.
 const STARTING: SignedDuration = SignedDuration::from_secs(45);
+/// So short that a dead machine's Lease is overdue before the failed calls to it are confirmed.
+const LATE_HEARTBEAT: SignedDuration = SignedDuration::from_secs(4);
 
 /// What one round has seen.
 #[derive(Default)]
@@ -55,6 +58,17 @@ pub struct Seen {
     pub is_under_way: bool,
     /// Nodes on which a pod has got past the check's NetworkPolicy, if the cluster has others.
     pub unenforcing: Vec<String>,
+}
+
+impl Seen {
+    /// The probes that a suspect has failed to reach, and their Nodes.
+    fn missed_peers(&self) -> BTreeMap<IpAddr, &str> {
+        self.suspects
+            .iter()
+            .flat_map(|(suspect, _)| &suspect.failures.peers)
+            .filter_map(|address| Some((*address, self.nodes.get(address)?.as_str())))
+            .collect()
+    }
 }
 
 fn resources() -> [ApiResource; 2] {
@@ -135,6 +149,13 @@ pub async fn look(
         }
     }
     forget_absent_peers(client, &mut seen, now).await?;
+    if let Some(node) = first_silent_peer(client, &seen).await {
+        // Services still send to its pods, too, so no failure shows which Node is at fault.
+        seen.suspects.clear();
+        seen.unchecked = Some(format!(
+            "pods are not checked while {node} is Ready but its kubelet sends no heartbeats"
+        ));
+    }
     seen.stuck.sort_by(|one, other| one.node.cmp(&other.node));
     seen.stuck.dedup_by(|one, other| one.node == other.node);
     let has_introduced = introduce(&api, &running).await?;
@@ -167,19 +188,28 @@ async fn forget_absent_peers(
     seen: &mut Seen,
     now: Timestamp,
 ) -> Result<(), CallError> {
-    let suspects = seen.suspects.iter();
-    let missed = BTreeSet::from_iter(suspects.flat_map(|(suspect, _)| &suspect.failures.peers));
-    let absences = missed.into_iter().filter_map(|address| {
-        let node = seen.nodes.get(address)?;
-        Some(async move {
+    let absences = seen
+        .missed_peers()
+        .into_iter()
+        .map(async |(address, node)| {
             let is_present = has_settled(client, node, now).await?;
-            Ok::<_, CallError>((!is_present).then_some(*address))
-        })
-    });
+            Ok::<_, CallError>((!is_present).then_some(address))
+        });
     for address in try_join_all(absences).await?.into_iter().flatten() {
         seen.nodes.remove(&address);
     }
     Ok(())
+}
+
+/// A Node that probes miss, and whose Lease is overdue. A dead machine's Node stays Ready for most of a minute, and after a restore
+/// so does that of a machine which died long before.
+async fn first_silent_peer(client: &Client, seen: &Seen) -> Option<String> {
+    let silences = seen.missed_peers().into_values().map(async |node| {
+        let lease = renewal(client, "kube-node-lease", node).await.ok()??;
+        // A kubelet renews four times in a term.
+        (lease.age > lease.term / 4 + LATE_HEARTBEAT).then(|| node.to_owned())
+    });
+    join_all(silences).await.into_iter().flatten().next()
 }
 
 enum Examined {
