@@ -31,7 +31,8 @@ fn static_pods(cluster: &Cluster<'_>, machines: &[Arc<Machine>]) -> Result<Vec<S
         let pods = cluster.list_at(&machines[0], &get)?;
         let is_ready = |pod: &&Value| condition_of(pod, "Ready") == Some("True");
         let ready = pods.iter().filter(is_ready).count();
-        ensure!(ready == 12, "{ready} of 12 are ready");
+        let count = pods.len();
+        ensure!(count == 12 && ready == 12, "{ready} of {count} are ready");
         Ok(pods)
     })?;
     let mut running: Vec<String> = pods

@@ -97,7 +97,7 @@ pub fn lost_machine(cluster: &Cluster) -> Result<()> {
         lost.boot()?;
         lost.wait_booted(MACHINES_LIMIT)?;
         wait_voters(cluster, 3)?;
-        // Its Node, and with it the StatefulSet's pod, stays until then.
+        // Its Node, and with it the StatefulSet's pod, stays until the machine is declared gone.
         lost.power_off()?;
         cluster.edit(&without_machine("cp-2"))
     })
