@@ -46,6 +46,7 @@ struct Remembered {
     /// The UID and the count of each warning.
     warnings: BTreeSet<String>,
     are_pods_broken: bool,
+    are_kubelets_behind: bool,
 }
 
 impl History {
@@ -57,6 +58,11 @@ impl History {
     /// For a step after which the pod check is right to complain.
     pub fn breaks_pods(&self) {
         self.0.lock().unwrap().are_pods_broken = true;
+    }
+
+    /// For a step after which the status is right to say `Outdated` for good.
+    pub fn leaves_kubelets_behind(&self) {
+        self.0.lock().unwrap().are_kubelets_behind = true;
     }
 }
 
@@ -207,8 +213,16 @@ impl Observed<'_> {
             let name = &object["metadata"]["name"];
             let status = &object["status"];
             let is_current = status["observedGeneration"] == object["metadata"]["generation"];
+            let is_only_outdated = status["findings"].as_array().is_some_and(
+                |findings| matches!(&findings[..], [only] if only["reason"] == "Outdated"),
+            );
+            let is_as_expected = if self.history.0.lock().unwrap().are_kubelets_behind {
+                is_only_outdated
+            } else {
+                status["health"] == "Healthy"
+            };
             ensure!(
-                is_current && status["health"] == "Healthy",
+                is_current && is_as_expected,
                 "{name}: {}",
                 status["findings"]
             );

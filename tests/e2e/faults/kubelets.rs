@@ -109,6 +109,7 @@ fn from_mirror(trial: &Trial<'_>, mut url: Value, texts: &[&str]) -> Result<()> 
     ensure!(texts.iter().all(|text| why.contains(text)), "{why}");
     let now = (programs()?, started(&trial.machines)?);
     ensure!(now == first, "before: {first:#?}, now: {now:#?}");
+    trial.cluster.stage.history.leaves_kubelets_behind();
     trial.cluster.edit(&without_source()?)
 }
 
