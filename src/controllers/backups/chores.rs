@@ -56,6 +56,7 @@ impl Chores {
         {
             state.history.note(outcome, context.clock.monotonic());
         }
+        state.history.forget_past_upgrade(cluster);
         status.backup = state.history.row(cluster);
         let (mut conditions, now) = (Conditions::default(), context.clock.now());
         set_backed_up(

@@ -112,17 +112,27 @@ impl History {
         }
     }
 
+    /// An upgrade that was given up gets another backup when it is tried again.
+    pub fn forget_past_upgrade(&mut self, cluster: &EtcdCluster) {
+        if let Some((_, row, _)) = &mut self.backup {
+            forget_past_upgrade(row, cluster);
+        }
+    }
+
     /// `status.backup`.
     pub fn row(&self, cluster: &EtcdCluster) -> Option<BackupStatus> {
         cluster.spec.backups()?;
         let (found, stored) = (self.backup.as_ref(), stored_row(cluster));
         let mut row = found.map(|(_, row, _)| row).or(stored)?.clone();
-        // An upgrade that was given up gets another backup when it is tried again.
-        let upgrade = upgrade_of_etcd(cluster);
-        row.before_upgrade
-            .take_if(|done| Some(&*done) != upgrade.as_ref());
+        forget_past_upgrade(&mut row, cluster);
         Some(row)
     }
+}
+
+fn forget_past_upgrade(row: &mut BackupStatus, cluster: &EtcdCluster) {
+    let upgrade = upgrade_of_etcd(cluster);
+    row.before_upgrade
+        .take_if(|done| Some(&*done) != upgrade.as_ref());
 }
 
 pub fn stored_row(cluster: &EtcdCluster) -> Option<&BackupStatus> {
