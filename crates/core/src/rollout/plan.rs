@@ -215,7 +215,11 @@ fn planned(
         let has_all = outdated.iter().all(|machine| machine.is_in(plan));
         // With the same files, a kubelet may be due to get another release than when the plan was approved.
         let is_more = exceeds(class, plan);
-        is_same && has_all && !is_more && plan.machines.is_empty() == machines.is_empty()
+        is_same
+            && has_all
+            && !is_more
+            && !lacks_steps(plan, &machines)
+            && plan.machines.is_empty() == machines.is_empty()
     };
     if taken_back.is_none()
         && let Some(plan) = before.filter(covers)
@@ -251,6 +255,15 @@ fn planned(
         without_spare: None,
         machines,
     }
+}
+
+/// Whether a machine that restarts has no steps in the plan, as a spare has if it was planned before its agent knew its new files.
+fn lacks_steps(plan: &RolloutPlan, due: &[PlannedMachine]) -> bool {
+    let mut without_steps = plan.machines.iter().filter(|one| one.steps.is_empty());
+    without_steps.any(|planned| {
+        due.iter()
+            .any(|one| one.name == planned.name && !one.steps.is_empty())
+    })
 }
 
 /// The plan without machines that were already reimaged for it, which is not approved twice, and without past reboots.
