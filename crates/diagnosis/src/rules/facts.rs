@@ -4,6 +4,7 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use seedbed_core::conditions::{Reason, UP_TO_DATE};
 use seedbed_core::crd::{ControlPlane, NodePool, RolloutPhase};
+use seedbed_core::domain::KubeVersion;
 
 use super::object::Object;
 use super::shell::{Flags, Shell};
@@ -90,6 +91,17 @@ impl<'a> Facts<'a> {
                 .rollout()
                 .is_some_and(|it| it.phase == RolloutPhase::Idle)
             && view.machines().all(|row| row.drift.is_empty())
+            && !self.has_other_kubelet()
+    }
+
+    /// Only a plan or a person replaces a kubelet.
+    fn has_other_kubelet(&self) -> bool {
+        let parsed = |version: &str| version.parse::<KubeVersion>().ok();
+        let wanted = parsed(&self.view.control_plane.spec.version);
+        self.view
+            .machines()
+            .filter_map(|row| row.kubelet_version.as_deref())
+            .any(|version| parsed(version) != wanted)
     }
 }
 
