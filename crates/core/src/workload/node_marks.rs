@@ -12,8 +12,8 @@ use crate::objects::names;
 const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
 const EXCLUDE_FROM_LOAD_BALANCERS: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
 
-/// Labels of Nodes that no field of the spec turns off.
-const BUILT_IN: [&str; 10] = [
+/// Labels of Nodes that `spec.labels` has no say in, besides those that begin with [`names::OWN_NODE_LABELS`].
+const BUILT_IN: [&str; 7] = [
     CONTROL_PLANE,
     EXCLUDE_FROM_LOAD_BALANCERS,
     names::LABEL_NODE_REVISION,
@@ -21,9 +21,6 @@ const BUILT_IN: [&str; 10] = [
     names::LABEL_NODE_MEMBER,
     names::LABEL_NODE_POOL,
     names::LABEL_NODE_VERSION,
-    names::NODE_LABEL_POOL,
-    names::NODE_LABEL_CONTROL_PLANE,
-    names::NODE_LABEL_DRAIN_TIMEOUT,
 ];
 
 /// The marks of one node.
@@ -187,6 +184,7 @@ impl NodeMarks {
             node.labels.get(name) != Some(value)
                 && !node.our_labels.contains(name)
                 && !BUILT_IN.contains(&name.as_str())
+                && !name.starts_with(names::OWN_NODE_LABELS)
         };
         !node.our_labels.is_empty() && self.labels.iter().any(is_changed)
     }
