@@ -10,6 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use anyhow::Result;
+use seedbed::domain::{ControlPlane, Etcd};
+use seedbed::versions;
 use serde_json::{Value, json};
 
 use crate::file_differences::{Difference, Files, Objects, Report};
@@ -133,7 +135,20 @@ fn samples(version: &str) -> Vec<(Sample, Patches)> {
         };
         samples.push((sample, patches));
     }
+    for (sample, _) in &mut samples {
+        use_etcd_of_kubeadm(&mut sample.control_plane);
+    }
     samples
+}
+
+/// By default, members get a later patch release than kubeadm's where that has known flaws.
+fn use_etcd_of_kubeadm(control_plane: &mut ControlPlane) {
+    let release = versions::release(control_plane.version).expect("a supported release");
+    if let Etcd::Stacked(members) = &mut control_plane.etcd {
+        members.image = members
+            .image
+            .replace(release.default_etcd_tag(), release.etcd_tag);
+    }
 }
 
 /// Removes the arguments that found etcd, which differ on purpose (see `kubeadm_files`). Another order of arguments is shown

@@ -10,7 +10,7 @@ use std::process::Command;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use seedbed::machine::{AGENT_FOLDER, AGENT_MANIFEST, BOOT_REVISION, MachineSpec};
+use seedbed::machine::{AGENT_FOLDER, AGENT_MANIFEST, BOOT_REVISION, MachineSpec, metadata};
 use seedbed::machine_config::script::PROGRESS;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -80,7 +80,12 @@ fn all_formats_make_the_same_machine() {
         compressed.insert(user_data.starts_with(b"MIME"));
         let by_cloud_init = by_cloud_init(&user_data);
         let by_ignition = by_ignition(&read(&ignition, ".user-data"));
-        let by_script = by_script(&read(&script, ".user-data"));
+        let mut by_script = by_script(&read(&script, ".user-data"));
+        // A script comes over SSH, so no metadata service has a server's keys.
+        let guard = by_cloud_init.get(metadata::DROP_IN).cloned();
+        assert_eq!(guard.is_some(), machine.starts_with("controlplane"));
+        assert!(!by_script.contains_key(metadata::DROP_IN), "{machine}");
+        by_script.extend(guard.map(|guard| (metadata::DROP_IN.to_owned(), guard)));
         for (format, made) in [("Ignition", &by_ignition), ("a script", &by_script)] {
             for path in by_cloud_init.keys().chain(made.keys()) {
                 let (one, other) = (by_cloud_init.get(path), made.get(path));
