@@ -46,9 +46,12 @@ fn the_workflow_shows_a_commit_and_fails_on_a_downgrade() -> Result<()> {
     ] {
         let folder = tempfile::tempdir()?;
         let script = format!(
-            "cp -r {} repository; cd repository; git init -q; git add .
-            commit() {{ git -c user.name=a -c user.email=a@example.net commit -qam a; }}
-            commit; sed -i 's/version: v1.*/version: {version}/' base/control-plane.yaml; commit\n{step}",
+            "cp -r {} repository; cd repository; git init -q
+            commit() {{
+                sed -i \"s/version: v1.*/version: $1/\" base/control-plane.yaml
+                git add .; git -c user.name=a -c user.email=a@example.net commit -qm $1
+            }}
+            commit v1.37.3; commit {version}\n{step}",
             path("").display()
         );
         let summary = folder.path().join("summary");
